@@ -99,7 +99,7 @@ class HostLoop(WorkflowLoop):
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> Ready:
         """Queue a callback for the next iteration."""
-        handle = super().call_soon(callback, *args, context=context)
+        handle = WorkflowLoop.call_soon(self, callback, *args, context=context)
         if self.ready:
             self._soon.append(self.ready.pop())
         if self._due is None and not self._is_over:
@@ -126,8 +126,9 @@ class HostLoop(WorkflowLoop):
             self.turn()
         finally:
             _set_running_loop(outer)
-        for context in self.take_errors():
-            self._on_error(context)
+        if self.errors:
+            for context in self.take_errors():
+                self._on_error(context)
         self._on_iterated()
         if self._soon and self._due is None and not self._is_over:
             self._due = self._scheduler.after(self._iteration_us, self._iterate)

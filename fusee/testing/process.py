@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import traceback
 from collections import Counter
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -111,9 +110,9 @@ class Process:
         """Pass a named point; the process may die here."""
         if not self.is_alive:
             raise PowerLost
-        self.passed[name] += 1
-        if self.world.plan.dies(self.number, name, self.passed[name]):
-            self.world.trace.add(self.world.scheduler.now_us, "dies", name, self.passed[name])
+        self.passed[name] = passed = self.passed.get(name, 0) + 1
+        if self.world.plan.dies(self.number, name, passed):
+            self.world.trace.add(self.world.scheduler.now_us, "dies", name, passed)
             self.world.marks.hit(f"death:{name}")
             self.die()
             raise PowerLost
@@ -121,15 +120,10 @@ class Process:
     @property
     def is_idle(self) -> bool:
         """Whether it serves, and everything that can go on by itself has done so."""
-        if not self.is_open or self._closing.done():
+        if not self.is_open or self.loop.has_ready or self._closing.done():
             return False
-        core = self.engine.life.core
-        return not (
-            self.loop.has_ready
-            or core.ready
-            or core.starting
-            or self.engine.life.assembly.node.busy
-        )
+        life = self.engine.life
+        return not (life.core.ready or life.core.starting or life.assembly.node.busy)
 
     @property
     def is_at_rest(self) -> bool:
@@ -289,12 +283,14 @@ class Process:
             if not isinstance(stopped, OSError):
                 self.world.on_error(f"life {self.number}: its engine stopped: {stopped!r}", stopped)
             self._closing_now()
-        with suppress(PowerLost):
+        try:
             self.point("iteration")
             if self.is_idle:
                 self.world.watcher.on_idle(self)
             elif self.is_open and not self._closing.done() and self.engine.life.core.ready:
                 self.world.watcher.on_turned(self)
+        except PowerLost:
+            return  # The world has heard of it.
 
     def _on_error(self, context: dict[str, Any]) -> None:
         error = context.get("exception")

@@ -10,6 +10,8 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING
 
+import msgspec
+
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
@@ -18,14 +20,11 @@ START_US = 1_750_000_000_000_000
 """Where worlds begin: 15 June 2025, in microseconds since 1970."""
 
 
-class Event:
+class Event(msgspec.Struct, eq=False):
     """Something that will happen, unless it is cancelled."""
 
-    __slots__ = ("due_us", "happen")
-
-    def __init__(self, due_us: int, happen: Callable[[], None]) -> None:
-        self.due_us = due_us
-        self.happen: Callable[[], None] | None = happen
+    due_us: int
+    happen: Callable[[], None] | None
 
     def cancel(self) -> None:
         """Make it not happen. It stays in the heap and is passed over."""
@@ -45,7 +44,7 @@ class Scheduler:
 
     def at(self, due_us: int, happen: Callable[[], None]) -> Event:
         """Let something happen at a time; now, if that has passed."""
-        event = Event(max(due_us, self.now_us), happen)
+        event = Event(due_us if due_us > self.now_us else self.now_us, happen)
         self._asked += 1
         key = 0.0 if self._tie_break is None else self._tie_break.random()
         heappush(self._heap, (event.due_us, key, self._asked, event))
@@ -78,13 +77,13 @@ class Scheduler:
         """Go to the next event and run it; False when there is none."""
         if self._interrupt is not None:
             raise self._interrupt
-        due_us = self.next_due_us()
-        if due_us is None:
-            return False
-        event = heappop(self._heap)[3]
-        happen, event.happen = event.happen, None
-        assert happen is not None, "cancelled events were passed over"
-        self.now_us = max(self.now_us, due_us)
-        self.events_run += 1
-        happen()
-        return True
+        heap = self._heap
+        while heap:
+            due_us, _, _, event = heappop(heap)
+            happen, event.happen = event.happen, None
+            if happen is not None:
+                self.now_us = due_us if due_us > self.now_us else self.now_us
+                self.events_run += 1
+                happen()
+                return True
+        return False

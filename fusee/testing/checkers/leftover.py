@@ -6,14 +6,12 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run import Run
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.testing.checkers.stored import stored_dues
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from fusee.engine.core import Core
-
-RUNS_MAX = 1_000_000
-"""More than any simulated engine has."""
 
 
 def leftover_timers(core: Core) -> Iterator[str]:
@@ -28,10 +26,7 @@ def leftover_timers(core: Core) -> Iterator[str]:
         elif not (isinstance(run, Run) and run.is_open and run.timers.get(key.position) == key):
             yield _armed_for_nobody(key)
     if only_stored:
-        last_us = only_stored[-1].due_us
-        parked = {
-            TimerKey(*due, PARKED_POSITION) for due in core.table.index.due(None, last_us, RUNS_MAX)
-        }
+        parked = {(*due, PARKED_POSITION) for due in stored_dues(core.table.index)}
         yield from (_armed_for_nobody(key) for key in only_stored if key not in parked)
 
 

@@ -13,10 +13,10 @@ from fusee.engine.index import Due
 from fusee.engine.run import Run
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 from fusee.record.kinds import OpKind
+from fusee.testing.checkers.stored import stored_dues
 
-FAR_US = 1 << 62
 STORED_MAX = 20
-"""How many of the runs that only the store has are asked for."""
+"""How many of the runs that only the store has are looked at."""
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -49,8 +49,8 @@ def forgotten(core: Core) -> Iterator[str]:
                 yield f"{run.key}/{op.position} ({op.kind.name.lower()} {op.name!r}) is forgotten"
 
     if core.table.open_count == len(in_memory):
-        return  # None is only stored, so the store is not asked: most of what looking would cost.
-    for due in core.table.index.due(None, FAR_US, STORED_MAX):
+        return  # None is only stored.
+    for due in stored_dues(core.table.index)[:STORED_MAX]:
         is_stored = core.table.remembered(due.workflow_id) is None  # Else the store may be behind.
         if is_stored and not core.table.is_gone(due.workflow_id, due.ordinal):
             yield from _overslept(core, due)
