@@ -172,7 +172,8 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
             raise NotPrimary("another replica leads")
 
     loop: Any = asyncio.get_running_loop()
-    client = Client(cast("Any", None), loop, check_leads, print, print, os.urandom)
-    client.finding = cast("Any", Closed())
-    with pytest.raises(NotPrimary):
-        await client.runs(Wanted())
+    async with Engine.open(":memory:", workflows=[sized]) as engine:
+        client = Client(engine.life.core, loop, check_leads, print, print, os.urandom)
+        client.finding = cast("Any", Closed())
+        with pytest.raises(NotPrimary):
+            await client.runs(Wanted())
