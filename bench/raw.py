@@ -55,12 +55,12 @@ class RawWrites:
         self._fd = os.open(self._path, os.O_RDWR)
         os.fsync(self._fd)
         self.method = "buffered + fdatasync"
-        if _DIRECT and _DSYNC:
+        if _DIRECT:
             self._try_direct()
 
     def _try_direct(self) -> None:
         try:
-            fd = os.open(self._path, os.O_RDWR | _DIRECT)
+            fd = os.open(self._path, os.O_RDWR | _DIRECT | (0 if _DSYNC else os.O_DSYNC))
         except OSError:
             return
         try:
@@ -70,7 +70,7 @@ class RawWrites:
             return
         os.close(self._fd)
         self._fd = fd
-        self.method = "O_DIRECT + RWF_DSYNC"
+        self.method = "O_DIRECT + RWF_DSYNC" if _DSYNC else "O_DIRECT + O_DSYNC"
 
     @property
     def is_direct(self) -> bool:

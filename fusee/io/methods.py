@@ -21,6 +21,10 @@ if sys.platform != "win32":
 
 Put = Callable[[int, "bytes | memoryview", int], None]
 
+_RWF_DSYNC: int = getattr(os, "RWF_DSYNC", 0)
+"""0 in a Python that was built against an old C library, as conda's is, whatever the kernel.
+There the file is opened with O_DSYNC, which asks the same of every write."""
+
 
 class Method(StrEnum):
     """How a write becomes durable. The values are kept in calibration.json: never rename one."""
@@ -36,7 +40,7 @@ class Method(StrEnum):
 
 
 _TITLES = {
-    Method.DIRECT: "O_DIRECT + RWF_DSYNC",
+    Method.DIRECT: "O_DIRECT + RWF_DSYNC" if _RWF_DSYNC else "O_DIRECT + O_DSYNC",
     Method.BUFFERED: "buffered + fdatasync",
     Method.FULLFSYNC: "buffered + F_FULLFSYNC",
 }
@@ -55,7 +59,7 @@ def candidate_methods() -> tuple[Method, ...]:
 def open_flags(method: Method) -> int:
     """Return the flags for os.open of an existing file that will be written."""
     if method is Method.DIRECT and sys.platform == "linux":
-        return os.O_RDWR | os.O_DIRECT
+        return os.O_RDWR | os.O_DIRECT | (0 if _RWF_DSYNC else os.O_DSYNC)
     return os.O_RDWR
 
 
@@ -86,10 +90,9 @@ _PUTS: dict[Method, Put] = {}
 
 if sys.platform == "linux":
     _pwritev = os.pwritev
-    _DSYNC = os.RWF_DSYNC
 
     def _put_direct(fd: int, data: bytes | memoryview, offset: int) -> None:
-        written = _pwritev(fd, (data,), offset, _DSYNC)
+        written = _pwritev(fd, (data,), offset, _RWF_DSYNC)
         if written != len(data):
             raise short_write(written, len(data), offset)
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import select
-import sys
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from tests.real.capabilities import needs
 from tests.support.children import begin, run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -27,7 +27,7 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     assert done.stdout.count("   ok\n") == 5
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="/proc and pidfds are Linux's")
+@needs("linux", "python")
 def test_a_demo_that_is_killed_leaves_no_process(tmp_path):
     with begin("cluster.local.demo", "--dir", str(tmp_path), *BRIEF) as demo:
         assert demo.stdout is not None

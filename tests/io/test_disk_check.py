@@ -33,7 +33,7 @@ NVME = DiskReport(
 def test_the_report_reads_like_the_documented_one():
     assert render(NVME).splitlines() == [
         "/nvme/fusee  ext4 on nvme1n1  Amazon EC2 NVMe Instance Storage",
-        "  O_DIRECT + RWF_DSYNC    p50   11.9 µs   p99   24.0 µs    ← will be used",
+        f"  {Method.DIRECT.label:20}    p50   11.9 µs   p99   24.0 µs    ← will be used",
         "  buffered + fdatasync    p50   17.3 µs   p99    141 µs",
         "  two in flight           164 800 writes/s",
         "  reordered or lost after flush: not testable in software;"
@@ -52,7 +52,7 @@ def test_a_method_the_disk_refuses_is_named_with_the_reason():
         chosen=Method.BUFFERED,
     )
     text = render(report)
-    assert "O_DIRECT + RWF_DSYNC    not usable here: Invalid argument\n" in text
+    assert f"{Method.DIRECT.label:20}    not usable here: Invalid argument\n" in text
     assert "buffered + fdatasync    p50    1.9 ms   p99   12.0 ms    ← will be used" in text
     assert "ext4 on /dev/nvme1n1  unknown disk" in text
     assert "power-loss protection reported: unknown" in text

@@ -43,7 +43,7 @@ from tests.real.tracing import Injection, Trace, traced
 from tests.real.victim import FINISHED, REFUSED, TINY
 from tests.support.facts import Facts
 
-NEEDS = ("linux", "strace")
+NEEDS = ("linux", "python", "strace")
 DATA = {Method.DIRECT: ("pwritev2",), Method.BUFFERED: ("pwrite64", "fdatasync")}
 NAMES = ("fsync", "write", "renameat", "openat", "ftruncate", "unlinkat", "mkdir", "fallocate")
 WATCHED = "pwritev2,pwrite64,fsync,fdatasync,write,rename,renameat,renameat2,openat,ftruncate,\

@@ -36,7 +36,7 @@ with Janitor() as janitor, recorded_disk(base / "disk", janitor) as (server, pla
 """
 
 
-@needs("linux", "root", "fuse", "loop", "ext4")
+@needs("linux", "python", "root", "fuse", "loop", "ext4")
 @pytest.mark.parametrize("how", ["killed", "failed"])
 def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
     words = [sys.executable, "-c", _MOUNTS_AND_WAITS, str(tmp_path / "made")]
