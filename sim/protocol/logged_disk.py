@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE, KIB, UNIT_SIZE
 from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory, load_superblock
+from fusee.io.log_files import format_directory, read_superblock
 from fusee.io.member import open_member
 from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name
 from fusee.log.superblock import BatchId, Checkpoint, Unknown
@@ -310,9 +310,9 @@ class LoggedDisk(MemberDisk):
     def _damage(self, op: int, *, is_known: bool) -> None:
         log, random = self._log, self._random
         place = log._content.log.place_of(op)
-        loaded = load_superblock(SimDevice(self._platters))
-        assert loaded is not None
-        if place is None or loaded[0].superblock.log_gen != log._content.log_gen:
+        superblock = read_superblock(SimDevice(self._platters))
+        assert superblock is not None
+        if place is None or superblock.log_gen != log._content.log_gen:
             return  # Damaged already, or of a log that nobody has spoken for: it would be dropped.
         writer = log._writer
         end = (place.segment, place.offset + place.size_bytes)

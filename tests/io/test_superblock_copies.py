@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.log.superblock import COPY_DISTANCE, SuperblockRefused
+from fusee.testing.checkers.facts import facts_of
 from tests.support.logs import filled, open_log
 
 
@@ -33,3 +34,12 @@ def test_a_lost_superblock_quorum_is_refused():
         opened.device.garble("superblock", copy * COPY_DISTANCE)
     with pytest.raises(SuperblockRefused, match="fewer than 2 of 4"):
         open_log(opened.device)
+
+
+def test_a_checker_that_reads_a_disk_leaves_bad_copies_to_who_opens_it():
+    opened = filled(0)
+    opened.device.garble("superblock", 0)
+
+    assert facts_of(opened.device) is not None
+
+    assert open_log(opened.device).recovered.repaired_copies == (0,)

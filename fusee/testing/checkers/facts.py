@@ -10,7 +10,7 @@ from bisect import insort
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
-from fusee.io.log_files import load_superblock
+from fusee.io.log_files import read_superblock
 from fusee.log.batch import decode_batch, sections
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, split_units
 from fusee.log.scan import LogScan
@@ -191,7 +191,7 @@ def facts_of(device: Device, written: dict[int, Batch] | None = None) -> Facts |
     `written` has the batches that a log may have let go of, by op, and gets those that it holds.
     Raises what an opening raises when it refuses.
     """
-    if load_superblock(device) is None or not any(map(segment_number, device.files())):
+    if read_superblock(device) is None or not any(map(segment_number, device.files())):
         return None
     facts = Facts()
     written = {} if written is None else written
@@ -203,8 +203,7 @@ def facts_of(device: Device, written: dict[int, Batch] | None = None) -> Facts |
 
 def batches_of(device: Device, written: Mapping[int, Batch]) -> Iterator[Batch]:
     """Yield what a log has ever decided: first what it has let go of, then what it holds."""
-    loaded = load_superblock(device)
-    assert loaded is not None, "there is a log"
-    superblock = loaded[0].superblock
+    superblock = read_superblock(device)
+    assert superblock is not None, "there is a log"
     yield from (written[op] for op in range(1, superblock.base.op + 1))
     yield from LogScan(device.read, device.files(), superblock).batches()
