@@ -3,6 +3,9 @@
 Columns of `runs` are the fields of `engine.fold.RunRow`, then the row's checksum and the journal's
 first bytes. A field without a value is 0, which takes no space, and the indexes that only some runs
 need are partial: a run that waits costs some 300 bytes.
+
+`chunks` has row IDs, though nobody asks for them. Without, SQLite reads a row whole to compare its
+key: where 3 in 100 chunks had a megabyte, adding small ones took 37 times as long.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ CREATE TABLE chunks (
     start INTEGER NOT NULL,
     data BLOB NOT NULL,
     PRIMARY KEY (number, start)
-) STRICT, WITHOUT ROWID;
+) STRICT;
 CREATE TABLE gone (
     id_hash INTEGER PRIMARY KEY,
     ordinal INTEGER NOT NULL,
