@@ -166,7 +166,7 @@ class Fold:
         state = self.state
         if batch.op != state.applied_op + 1 or batch.prev != state.applied_hash:
             raise RunStoreDamaged(f"batch {batch.op} does not follow batch {state.applied_op}")
-        began: list[tuple[int, RunKey, int, Group]] = []
+        began: list[tuple[int, RunKey, int, Started, bool]] = []
         if batch.kind == DATA:
             groups = self._groups
             group_count = 0
@@ -180,14 +180,17 @@ class Fold:
                     key = group.workflow_id, group.ordinal
                     groups[key].append(group)
                     if group.marks & STARTS:
-                        began.append((_started(group).at_us, key, shard, group))
+                        started, continues = _beginning(group)
+                        began.append((started.at_us, key, shard, started, continues))
         # Across sections, so that numbers say in which order runs began.
         began.sort(key=itemgetter(0, 1))
         last_us = state.last_started_us
-        for number, (at_us, key, shard, group) in enumerate(began, state.last_number + 1):
+        for number, (at_us, key, shard, started, continues) in enumerate(
+            began, state.last_number + 1
+        ):
             # A start that waited for the disk may tell of an earlier moment (FR-1).
             last_us = max(last_us, at_us)
-            self._new[key] = _new_row(number, shard, last_us, group)
+            self._new[key] = _new_row(number, key, shard, last_us, started, continues)
         self.state = msgspec.structs.replace(
             state,
             epoch=batch.epoch,
@@ -247,26 +250,27 @@ class Fold:
         self.deleted.append((row, digest))
 
 
-def _started(group: Group) -> Started:
-    record = decode_records(group.records)[0]
+def _beginning(group: Group) -> tuple[Started, bool]:
+    """Return how a run begins, and whether it continues another."""
+    record, *rest = decode_records(group.records)
     if not isinstance(record, Started):
         raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
-    return record
+    return record, Continues in map(type, rest)
 
 
-def _new_row(number: int, shard: int, started_us: int, group: Group) -> RunRow:
-    started = _started(group)
+def _new_row(
+    number: int, key: RunKey, shard: int, started_us: int, started: Started, continues: bool
+) -> RunRow:
     return RunRow(
         number,
-        group.workflow_id,
-        group.ordinal,
+        *key,
         shard,
         started.workflow,
         started.version,
         request_tag(started.request_id),
         started_us,
         started.retention_s,
-        inherits=int(any(isinstance(r, Continues) for r in decode_records(group.records))),
+        inherits=int(continues),
         search=attributes_text(started.attributes),
     )
 

@@ -91,10 +91,12 @@ class RunTable:
         found = self._latest.get(workflow_id)
         if found is not None or workflow_id == self._absent[0]:
             return found
-        stored = self.index.find(workflow_id)
+        # Most IDs that memory does not know are new, and then this question is the only one.
+        last = self.index.last_ordinal(workflow_id)
+        stored = self.index.find(workflow_id) if last else None
         gone = max(self._gone.get(workflow_id, ()), default=0)
         if stored is None or stored.ordinal <= gone:
-            self._absent = workflow_id, max(gone, self.index.last_ordinal(workflow_id))
+            self._absent = workflow_id, max(gone, last)
             return None
         return self._recall(stored)
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import sqlite3
 from contextlib import suppress
+from itertools import islice
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -148,5 +149,6 @@ class Database:
             hot.pop(key, None)
             if row.awake:
                 hot[key] = row, change.digest
-        while len(hot) > HOT_RUNS_MAX:
-            del hot[next(iter(hot))]
+        # In one go: each new look for the first key of a dict passes all that were deleted.
+        for key in list(islice(hot, max(0, len(hot) - HOT_RUNS_MAX))):
+            del hot[key]
