@@ -220,7 +220,10 @@ def _notes_of(exc: BaseException) -> tuple[list[str], str, str]:
 
 def _traceback_of(exc: BaseException, old: str) -> str:
     try:
-        frames = traceback.extract_tb(exc.__traceback__, limit=-_FRAMES_MAX)
+        # Not `extract_tb`, which walks the code of each frame for columns that nobody reads here.
+        frames = traceback.StackSummary.extract(
+            traceback.walk_tb(exc.__traceback__), limit=-_FRAMES_MAX
+        )
         # Not as `format_list` has it: the marks under its lines differ between Pythons, and a
         # run may be recorded by one and replayed by another.
         new = "".join(
