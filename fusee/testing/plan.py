@@ -79,7 +79,7 @@ class RandomPlan:
             self.deaths[point] += 1
             return True
         chance = self.chances.get(point, 0.0)
-        if not chance or self.deaths.total() >= self.deaths_max or self.random.random() >= chance:
+        if not chance or self.random.random() >= chance or self.deaths.total() >= self.deaths_max:
             return False
         self.deaths[point] += 1
         return True

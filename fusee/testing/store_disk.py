@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.store.places import Connection
+from fusee.testing.device import PowerLost
 from fusee.testing.disk import FREE_BYTES
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ class StoreDisk:
 
     def _forget(self) -> None:
         if self._connection is not None:
-            self._connection.note = _nobody  # What is left of the life is not heard of.
+            self._connection.is_forgotten = True
         self._connection = None
 
     def _note(self, image: bytes, is_savepoint: bool) -> None:
@@ -93,7 +94,9 @@ class _Watched(Connection):
     ) -> None:
         super().__init__(":memory:", isolation_level=None)
         self._before = before
-        self.note = note
+        self._note = note
+        self.is_forgotten = False
+        """Its process is dead: what that does while it falls apart reaches no disk."""
         self.is_closed = False
         self._is_flushed = False
         self._changes = 0
@@ -107,13 +110,15 @@ class _Watched(Connection):
         """Do what a connection does."""
         if self._before is not None:
             self._before(sql)
+        if self.is_forgotten and sql == "BEGIN IMMEDIATE":
+            raise PowerLost
         cursor = super().execute(sql, *parameters)
         if sql.startswith("PRAGMA synchronous"):
             self._is_flushed = sql.endswith("FULL")
         elif not self.in_transaction and self.total_changes != self._changes:
             self._changes = self.total_changes
-            if sql != "ROLLBACK":
-                self.note(self.serialize(), self._is_flushed)
+            if sql != "ROLLBACK" and not self.is_forgotten:
+                self._note(self.serialize(), self._is_flushed)
         return cursor
 
 
@@ -178,7 +183,3 @@ class ChunkMemory:
     def keep(self, chunks: Collection[bytes]) -> None:
         """Remove all but these."""
         self._chunks = {known: data for known, data in self._chunks.items() if known in chunks}
-
-
-def _nobody(image: bytes, is_savepoint: bool) -> None:
-    """Nobody keeps what a dead process commits."""
