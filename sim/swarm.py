@@ -147,6 +147,8 @@ def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Livi
         if not outcome.is_clean:
             failed.append(outcome)
             campaign.is_stopping = len(failed) >= given.failures
+            if not campaign.is_stopping:  # Else the whole story follows at once.
+                living.say(f"going on behind seed {outcome.seed}: {outcome.violations[0]}")
 
     def tick() -> None:
         living.tick()
