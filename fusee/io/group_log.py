@@ -92,11 +92,9 @@ class GroupLog(QueuedLog):
             found = ((wanted, lookup.batch_now(wanted.op)) for wanted in asked.wanted)
             return fitting(batch for wanted, batch in found if batch and batch.hash == wanted.hash)
         after = asked.after
-        if after != self._content.log.base:
-            before = lookup.batch_now(after.op)
-            if before is None or before.hash != after.hash:
-                return []
-        return fitting(lookup.batch_now(op) for op in range(after.op + 1, asked.until_op + 1))
+        batches = fitting(lookup.batch_now(op) for op in range(after.op + 1, asked.until_op + 1))
+        # The first one says what it follows; that one itself may have rotted for good (H-5).
+        return batches if batches and batches[0].prev == after.hash else []
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
         """Return durable batches for this member's own engine, at least one if there is one.

@@ -20,9 +20,12 @@ if TYPE_CHECKING:
 
 
 def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
-    """The disk has nothing of what a member asked for. Was it let go of?"""
+    """The disk has nothing of what a member asked for. Will it ever have?
+
+    Not if the own checkpoint holds it: that was let go of, or has rotted and is not mended (H-5).
+    """
     ops = [batch.op for batch in asked.wanted] if asked.after is None else [asked.after.op + 1]
-    if min(ops) <= state.checkpoints.floor_op:
+    if min(ops) <= state.checkpoints.own.op:
         offer(state, asked.to, ready)
 
 

@@ -46,6 +46,6 @@ def is_missing(state: ReplicaState) -> bool:
 
 def is_gone(state: ReplicaState, offered_op: int) -> bool:
     """Whether a batch has rotted that the own store lacks, and another one has: who offers a
-    checkpoint has let go of the log before it."""
+    checkpoint cannot give the log before it."""
     own_op = state.checkpoints.own.op
     return any(own_op < op <= offered_op for op in state.lost)

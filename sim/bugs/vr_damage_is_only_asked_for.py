@@ -1,6 +1,6 @@
 DESCRIPTION = "A batch that is in no log is asked for, and no checkpoint is offered for it (C-4)."
 MODULE = "fusee.vr.donating"
-FRAGMENT = "    if min(ops) <= state.checkpoints.floor_op:\n"
-INSTEAD = "    if asked.after is not None and min(ops) <= state.checkpoints.floor_op:\n"
+FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
+INSTEAD = "    if asked.after is not None and min(ops) <= state.checkpoints.own.op:\n"
 LEVEL = "protocol"
 SCENARIO = "a_checkpoint_repairs_a_log"

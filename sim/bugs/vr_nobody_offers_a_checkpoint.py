@@ -1,6 +1,6 @@
 DESCRIPTION = "Who asks for a log that is gone is not answered (N-9)."
 MODULE = "fusee.vr.donating"
-FRAGMENT = "    if min(ops) <= state.checkpoints.floor_op:\n"
-INSTEAD = "    if asked.after is None and min(ops) <= state.checkpoints.floor_op:\n"
+FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
+INSTEAD = "    if asked.after is None and min(ops) <= state.checkpoints.own.op:\n"
 LEVEL = "protocol"
 SCENARIO = "who_is_behind_all_logs_gets_a_checkpoint"

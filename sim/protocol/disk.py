@@ -169,10 +169,8 @@ class MemberDisk:
         if asked.after is None:
             found = ((wanted, self.whole(wanted.op)) for wanted in asked.wanted)
             return [batch for wanted, batch in found if batch and batch.hash == wanted.hash]
-        after, base_op = asked.after, self.base_op
+        after = asked.after
         if self.id_at(min(after.op, len(self.frames))) != after:
-            return []
-        if after.op != base_op and self.whole(after.op) is None:
             return []
         return fitting(self.whole(op) for op in range(asked.after.op + 1, asked.until_op + 1))
 

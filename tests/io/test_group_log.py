@@ -360,6 +360,12 @@ def test_what_others_ask_for_is_answered_from_the_disk_or_not_at_all():
     assert log.log.read(ReadLog(0, log.log._content.log.base, until_op=2)) == written[:2]
 
 
+def test_what_follows_a_damaged_batch_is_given_to_others():
+    log = MemberLog(member_device())
+    written = log.write(5)
+    assert damaged(log, 3).log.read(ReadLog(0, id_of(written[2]), until_op=5)) == written[3:]
+
+
 def test_a_long_log_is_staged_without_passing_through_memory():
     device = member_device()
     log = MemberLog(device)

@@ -1,0 +1,6 @@
+DESCRIPTION = "No checkpoint is offered for a batch that has rotted before it (N-9)."
+MODULE = "fusee.vr.donating"
+FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
+INSTEAD = "    if min(ops) <= state.checkpoints.floor_op:\n"
+LEVEL = "protocol"
+SCENARIO = "a_checkpoint_stands_for_what_has_rotted"
