@@ -146,8 +146,7 @@ class GroupNode:
         look_at(self._clock, state)
         cause = Cause.NO_QUORUM if state.is_primary and state.is_normal else Cause.SILENCE
         self._handle(cause, partial(self.replica.on_tick, late_ns=late_ns))
-        for look in (self._sealing.look, self._scrubbing.look, self._catch_up):
-            self._handle(cause, look)
+        self._handle(cause, self._look_at_log)
         if self._asked:
             self.confirm(self._asked)
         if self._wanted is not None:
@@ -333,12 +332,13 @@ class GroupNode:
 
     # ------------------------------------------------------------ what is new
 
-    def _catch_up(self, now_ns: int) -> Ready:
-        """Say that the own disk has what others decided without it: nothing else may come."""
+    def _look_at_log(self, now_ns: int) -> Ready:
+        """Seal, scrub, and say what the own disk has by now: nothing else may come that would."""
+        self._sealing.look(now_ns)
         whole_op = OpNumber(self.replica.state.whole_op)
         if whole_op > self._next.whole_op:
             self._next = replace(self._next, whole_op=whole_op)
-        return Ready()
+        return Ready() if self.news.stopped is not None else self._scrubbing.look(now_ns)
 
     def _look(self, cause: Cause) -> None:
         """After each input: commits, then the role (GN-3)."""

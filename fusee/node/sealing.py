@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.vr.ready import Ready
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -24,12 +22,11 @@ class Sealing:
         self.wrote_ns = 0
         """When the last write began."""
 
-    def look(self, now_ns: int) -> Ready:
-        """Seal the log if it is time. Nothing follows from it for the replica."""
+    def look(self, now_ns: int) -> None:
+        """Seal the log if it is time."""
         if now_ns >= self.wrote_ns + SEAL_NS and self._storage.wants_seal:
             self.wrote_ns = now_ns
             self._storage.submit_seal(self._sealed)
-        return Ready()
 
     def _sealed(self, error: BaseException | None) -> None:
         if error is not None:
