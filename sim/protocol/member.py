@@ -74,6 +74,7 @@ class Member:
         self.disk.found(slot, world.plan.members)
         self.numbers: dict[int, bytes] = {}
         """Whom its replica means by a number."""
+        self._met: tuple[Row, ...] = ()
         self.life = 0
         self.paused_until_ns = 0
         self.missed_ns = 0
@@ -134,8 +135,11 @@ class Member:
 
     def meet(self) -> None:
         """Go by the replica's table of members from now on."""
-        rows = (*self.state.guests, *self.state.table.members)
-        self.numbers = {row.slot: row.incarnation for row in rows}
+        state = self.state
+        rows = state.guests + state.table.members
+        if rows != self._met:
+            self._met = rows
+            self.numbers = {row.slot: row.incarnation for row in rows}
 
     def lose_power(self, crash: Random) -> None:
         """End the process; what is being written lands, or not, or in part."""
@@ -306,8 +310,11 @@ class Member:
 
     def _feed_store(self) -> None:
         """Let the run store apply what is decided and durable here (C-2)."""
+        whole_op = self.state.whole_op
+        if whole_op <= self._stored_op:
+            return
         first_op = max(self._stored_op, self.disk.store.applied.op) + 1
-        self._stored_op = max(self._stored_op, self.state.whole_op)
+        self._stored_op = whole_op
         batches = [self._batch(op) for op in range(first_op, self._stored_op + 1)]
         marks = [batch for batch in batches if batch.kind == BatchKind.CHECKPOINT_MARK]
         if marks:

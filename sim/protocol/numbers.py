@@ -36,20 +36,26 @@ def receiver_of(members: Sequence[Member], sender: int, to: int) -> Member | Non
     if to >= STRANGERS_FROM:
         return members[to - STRANGERS_FROM]
     wanted = members[sender].numbers.get(to)
-    return next((one for one in members if one.disk.incarnation == wanted), None)
+    for one in members:
+        if one.disk.incarnation == wanted:
+            return one
+    return None
 
 
 def number_for(receiver: Member, sender: Member, message: AnyMessage) -> int | None:
     """Return as whom a member hears another one; None if it does not let it in."""
     number = number_of(receiver, sender)
-    is_later = receiver.is_up and message.epoch > receiver.state.epoch
-    return STRANGERS_FROM + sender.slot if number is None and is_later else number
+    if number is None and receiver.is_up and message.epoch > receiver.state.epoch:
+        return STRANGERS_FROM + sender.slot
+    return number
 
 
 def number_of(member: Member, other: Member) -> int | None:
     """Return the number that a member has for another one."""
-    numbers = member.numbers.items()
-    return next((one for one, of in numbers if of == other.disk.incarnation), None)
+    for number, incarnation in member.numbers.items():
+        if incarnation == other.disk.incarnation:
+            return number
+    return None
 
 
 def connect(members: Sequence[Member], member: Member) -> None:
