@@ -209,7 +209,7 @@ class Member:
         if self.paused_until_ns > self.world.now_ns:
             self.world.at(self.paused_until_ns, self.connected, slot)
             return
-        self._do(self.replica.on_connected(slot, self.world.now_ns))
+        self._do(self.replica.on_connected(slot, self.now_ns))
 
     def disconnected(self, slot: int) -> None:
         """The connection to a member has ended."""
@@ -247,7 +247,7 @@ class Member:
     def forgo(self, members: tuple[Row, ...]) -> None:
         """Let nobody wait for these members any more."""
         assert self.replica is not None
-        self._do(self.replica.forgo(members, self.world.now_ns))
+        self._do(self.replica.forgo(members, self.now_ns))
 
     def _end_epoch(self) -> None:
         """Let the epoch end when its primary may."""
