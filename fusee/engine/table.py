@@ -62,8 +62,9 @@ class RunTable:
         """Who is to be told of the end of an open run, whether that is in memory or not."""
         self._latest: dict[str, Run | Finished] = {}
         self._older: dict[tuple[str, int], Run | Finished] = {}
-        self._requests: dict[str, dict[bytes, Ordinal]] = {}
-        """By ID, which request began which of its older runs."""
+        self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
+        """By ID and request, the older runs that it began or that continue those, oldest first.
+        All of them, since any may be deleted."""
         self._leaving: deque[tuple[int, Finished]] = deque()
         """Finished runs, and the batch that the store must have applied before they may go."""
         self._absent = "", 0
@@ -164,12 +165,12 @@ class RunTable:
                 return None
         elif latest.facts().request_id == request_id:
             return latest
-        ordinal = self._requests.get(workflow_id, {}).get(request_id)
-        if ordinal is None:
+        chain = self._requests.get((workflow_id, request_id))
+        if chain is None:
             gone = self._gone.get(workflow_id, ())
             known = self.index.ordinal_of(workflow_id, request_id, gone)
             return None if known is None else self.find(workflow_id, known)
-        return self._older[workflow_id, ordinal]
+        return self._older[workflow_id, next(reversed(chain))]
 
     def _recall(self, stored: StoredRun) -> Run | Finished:
         """Return a stored run. An open one is in memory from now on: it may change."""
@@ -225,8 +226,8 @@ class RunTable:
             ordinal = before.ordinal + 1
             if self._latest.get(workflow_id) is before:
                 self._older[workflow_id, before.ordinal] = before
-                requests = self._requests.setdefault(workflow_id, {})
-                requests[before.facts().request_id] = before.ordinal
+                chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
+                chain[before.ordinal] = None
         shard = ShardId(shard_of(workflow_id, self.shard_count))
         run = self._latest[workflow_id] = Run(workflow_id, Ordinal(ordinal), shard, started)
         self._absent = "", 0
@@ -323,17 +324,11 @@ class RunTable:
 
     def _forget_request(self, run: Run | Finished) -> None:
         """A run is no longer among the older ones in memory."""
-        workflow_id, request_id = run.workflow_id, run.facts().request_id
-        requests = self._requests[workflow_id]
-        if requests.get(request_id) != run.ordinal:
-            return  # One that continues it stands for the request.
-        before = Ordinal(run.ordinal - 1)
-        if run.continues is not None and (workflow_id, before) in self._older:
-            requests[request_id] = before
-            return
-        del requests[request_id]
-        if not requests:
-            del self._requests[workflow_id]
+        request = run.workflow_id, run.facts().request_id
+        chain = self._requests[request]
+        del chain[run.ordinal]
+        if not chain:
+            del self._requests[request]
 
 
 def _nobody_follows(run: Run) -> None:
