@@ -30,6 +30,7 @@ NAMES = (
     "parked",
     "stored",
     "beside",
+    "store_cost",
     "submit_switch",
     "replicated",
 )

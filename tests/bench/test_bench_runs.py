@@ -42,6 +42,7 @@ ROWS = [
     "lists",
     "signal_stored",
     "store_beside",
+    "store_cost",
     "submit_switch",
     "replicated_chain",
     "replicated_many",
@@ -64,6 +65,7 @@ BOUNDS = {
     "lists": "newest p50 <= 20 ms; status p50 <= 20 ms; attribute p50 <= 20 ms",
     "signal_stored": "p50 <= 2 ms",
     "store_beside": "computing <= 3 times; callbacks of 1 ms <= 3 times",
+    "store_cost": "cost <= 15 %; load >= 60,000 steps/s",
     "reopen": ">= 200 MiB/s; linear within 0.8 to 1.25",
 }
 
