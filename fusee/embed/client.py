@@ -367,8 +367,8 @@ class Client:
             if ended.ordinal == ordinal:
                 self._unheard.hear(f"{workflow_id}/{ordinal}")
                 return ended.closed()
-            found = ended
-            del ended
+            self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
+            found, ended = ended, None
 
     def _last_word(self, found: Run | Finished) -> Closed:
         """Return how a run ended that was deleted while its waiters were told of the end."""
