@@ -50,9 +50,11 @@ def forgotten(core: Core) -> Iterator[str]:
 
     if core.table.open_count == len(in_memory):
         return  # None is only stored.
+    # Of these the store may be behind; also of an older run, whose ID has lost its newest one.
+    known = {(run.workflow_id, int(run.ordinal)) for run in core.table.in_memory()}
     for due in stored_dues(core.table.index)[:STORED_MAX]:
-        is_stored = core.table.remembered(due.workflow_id) is None  # Else the store may be behind.
-        if is_stored and not core.table.is_gone(due.workflow_id, due.ordinal):
+        key = due.workflow_id, due.ordinal
+        if key not in known and not core.table.is_gone(*key):
             yield from _overslept(core, due)
 
 
