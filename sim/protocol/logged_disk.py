@@ -19,7 +19,7 @@ from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name
 from fusee.log.superblock import BatchId, Checkpoint, Unknown
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Disk
-from fusee.vr.ready import Write
+from fusee.vr.ready import Rewrite, Write
 from sim.protocol.checkers import Broken
 from sim.protocol.disk import GROUP, TIMING, Condition, Frame, MemberDisk, beginning_of
 from sim.protocol.numbers import member_table
@@ -104,6 +104,7 @@ class LoggedDisk(MemberDisk):
 
     def apply(self, duty: Duty) -> None:
         """Let both do it."""
+        self._meet_damage(duty)
         super().apply(duty)
         self._listen()
         self._do(duty)
@@ -117,6 +118,16 @@ class LoggedDisk(MemberDisk):
 
     def let_go(self, op: int) -> None:
         """Only whole segments go: what is left tells the real log."""
+
+    def _meet_damage(self, duty: Duty) -> None:
+        """Let the real log know if a batch that comes to be mended has rotted anew meanwhile.
+
+        It writes again only what it knows to be damaged, and would find that with its next look.
+        """
+        if isinstance(duty, Rewrite):
+            batch, log = duty.batch, self._log._content.log
+            if log.place_of(batch.op) is not None and self.whole(batch.op) is None:
+                log.lose(self.id_at(batch.op))
 
     def _follow(self) -> None:
         """Let the model's log begin where the real one does."""
@@ -163,6 +174,7 @@ class LoggedDisk(MemberDisk):
         device = self._device
         if device.is_off:
             return
+        self._meet_damage(duty)
         device.garbage = 1.0 if may_be_garbage and isinstance(duty, Write) else 0.0
         device.crash_after(calls, random)
         try:
