@@ -66,6 +66,10 @@ class RunIndex(Protocol):
         """Return the ordinal of the newest run that an ID ever had, deleted ones included; or 0."""
         ...
 
+    def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
+        """Return the newest run of an ID up to an ordinal that is not deleted, 0 if none."""
+        ...
+
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
         """Return one run of an ID, the newest when no ordinal is given."""
         ...
@@ -105,6 +109,10 @@ class NothingStored:
 
     def last_ordinal(self, workflow_id: str) -> int:
         """No ID had a run."""
+        return 0
+
+    def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
+        """None is kept."""
         return 0
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:

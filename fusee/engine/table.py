@@ -140,15 +140,20 @@ class RunTable:
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
             return found
         last = self.last_ordinal(workflow_id)
-        while last >= ordinal:
+        while last >= max(ordinal, 1):
             found = self.find(workflow_id, last)
             if found is None:
-                last -= 1  # Somebody has deleted it.
+                last = self._kept_before(workflow_id, last)
             elif found.first_ordinal > ordinal:
                 last = found.first_ordinal - 1
             else:
                 return None if found.closed_status is Status.CONTINUED else found
         return None
+
+    def _kept_before(self, workflow_id: str, ordinal: int) -> int:
+        """Return where to look on below a run that is gone: a million may have gone with it."""
+        older = [one for of, one in self._older if of == workflow_id and one < ordinal]
+        return max([self.index.kept_ordinal(workflow_id, ordinal - 1), *older])
 
     def open_run(self, workflow_id: str, ordinal: int) -> Run:
         """Return the open run that a recovered group belongs to. Raises `DamagedTable`."""

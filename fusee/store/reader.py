@@ -8,7 +8,7 @@ newer than `applied_op` says, never older. Each row is checked before it is beli
 from __future__ import annotations
 
 import sqlite3
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 import msgspec
 
@@ -19,20 +19,36 @@ from fusee.engine.index import Due, StoredRun
 from fusee.engine.retention import GoneRow
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
-from fusee.store.rows import PAGE, check_row, first_expiry_us, is_damage, read_journals
+from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, is_damage, read_journals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
     from fusee.engine.fold import RunRow, StoreState
 
+P = ParamSpec("P")
+T = TypeVar("T")
+
 _NEWEST = "SELECT * FROM runs WHERE id = ? ORDER BY ordinal DESC LIMIT 1"
 _ONE = "SELECT * FROM runs WHERE id = ? AND ordinal = ?"
-_ORDINALS = """
-SELECT (SELECT max(ordinal) FROM runs WHERE id = ?), ordinal, checksum
-FROM (SELECT 1) LEFT JOIN gone ON id_hash = ?
+
+
+def _twice(what: str, where: str = "1") -> str:
+    """Return two columns: what each of two indexes says of the runs of an ID (RS-23)."""
+    return ", ".join(
+        f"(SELECT {what} FROM runs INDEXED BY {index} WHERE id = :id AND {where})"
+        for index in ("runs_by_id", "runs_by_id_twin")
+    )
+
+
+_ORDINALS = f"""
+SELECT {_twice("max(ordinal)")},
+    ordinal, (SELECT ordinal FROM gone INDEXED BY gone_twin WHERE id_hash = :hash), checksum
+FROM (SELECT 1) LEFT JOIN gone NOT INDEXED ON id_hash = :hash
 """
-_OF_REQUEST = "SELECT json_group_array(ordinal) FROM runs WHERE id = ? AND request = ?"
+_HAS = f"SELECT {_twice('number', 'ordinal = :value')}"
+_KEPT = f"SELECT {_twice('max(ordinal)', 'ordinal <= :value')}"
+_OF_REQUEST = f"SELECT {_twice('json_group_array(ordinal)', 'request = :value')}"
 _DUE = """
 SELECT json_group_array(json_array(due_us, shard, id, ordinal)) FROM (
     SELECT due_us, shard, id, ordinal FROM runs
@@ -88,19 +104,24 @@ class Reader:
     def last_ordinal(self, workflow_id: str) -> int:
         """Return the last ordinal of an ID, 0 if it never had a run."""
         id_hash = hash_of_id(workflow_id)
-        newest, gone, checksum = self._ask(_ORDINALS, (workflow_id, id_hash))
+        found = self._ask(_ORDINALS, {"id": workflow_id, "hash": id_hash})
+        newest, newest_twin, gone, gone_twin, checksum = found
+        self._check_same((newest, gone), (newest_twin, gone_twin), workflow_id)
         if gone is not None:
-            try:
-                check_row(GoneRow(id_hash, gone), checksum)
-            except RunStoreDamaged as error:
-                self.note(error)
-                raise
+            self._read(check_row, GoneRow(id_hash, gone), checksum)
         return max(newest or 0, gone or 0)
+
+    def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
+        """Return the newest run of an ID up to an ordinal that is not deleted, 0 if none."""
+        return self._ask_twice(_KEPT, workflow_id, ordinal_max) or 0
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
         """Return one run of an ID, the newest when no ordinal is given."""
         if ordinal is not None:
-            return self._one(_ONE, (workflow_id, ordinal))
+            run = self._one(_ONE, (workflow_id, ordinal))
+            if run is None:
+                self._ask_twice(_HAS, workflow_id, ordinal)  # One of them may have lost it.
+            return run
         run = self._one(_NEWEST, (workflow_id,))
         if run is not None and run.closed_status and run.ordinal < self.last_ordinal(workflow_id):
             return None  # The newest is gone: it was kept for a shorter time than those before it.
@@ -110,8 +131,9 @@ class Reader:
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
         """Return which run of an ID a request began, None if none that is kept."""
-        asked = workflow_id, request_tag(request_id)
-        for ordinal in _decode_ordinals(*self._ask(_OF_REQUEST, asked)):
+        for ordinal in _decode_ordinals(
+            self._ask_twice(_OF_REQUEST, workflow_id, request_tag(request_id))
+        ):
             run = None if ordinal in without else self.find(workflow_id, ordinal)
             if run is not None and _started(run).request_id == request_id:
                 return ordinal
@@ -120,11 +142,11 @@ class Reader:
     def due(self, after: Due | None, until_us: int, runs_max: int) -> list[Due]:
         """Return parked runs that are due up to an instant, behind `after`, earliest first."""
         behind = after or (0, 0, "", 0)
-        return _decode_due(*self._ask(_DUE, (until_us, *behind, runs_max)))
+        return self._read(decoded, _decode_due, self._ask(_DUE, (until_us, *behind, runs_max)))
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
         """Return open runs that are not parked, behind a number."""
-        return _decode_awake(*self._ask(_AWAKE, (after, runs_max)))
+        return self._read(decoded, _decode_awake, self._ask(_AWAKE, (after, runs_max)))
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
         """Return runs in the order in which they began, behind a number; fewer if large."""
@@ -133,10 +155,7 @@ class Reader:
 
     def first_expiry_us(self) -> int | None:
         """Return when the time of the first closed run is over; see `engine.retention`."""
-        try:
-            return first_expiry_us(self._connection)
-        except sqlite3.Error as error:
-            raise self._unreadable(error) from error
+        return self._read(first_expiry_us, self._connection)
 
     def note(self, error: BaseException) -> None:
         """Take note of why the database could not be read, or written."""
@@ -152,15 +171,30 @@ class Reader:
         return _stored(*found[0]) if found else None
 
     def _journals(self, selection: str, values: Sequence[object]) -> list[tuple[RunRow, bytes]]:
+        return self._read(read_journals, self._connection, selection, values)
+
+    def _ask_twice(self, query: str, workflow_id: str, value: int) -> Any:
+        """Return what both indexes say."""
+        one, twin = self._ask(query, {"id": workflow_id, "value": value})
+        self._check_same(one, twin, workflow_id)
+        return one
+
+    def _check_same(self, one: object, twin: object, workflow_id: str) -> None:
+        if one != twin:
+            self._on_damage()
+            raise RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
+
+    def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call what may meet damage, and take note of that."""
         try:
-            return read_journals(self._connection, selection, values)
+            return read(*args, **kwargs)
         except RunStoreDamaged as error:
             self.note(error)
             raise
         except sqlite3.Error as error:
             raise self._unreadable(error) from error
 
-    def _ask(self, query: str, values: Sequence[object] = ()) -> Any:
+    def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
         """Return the only row of an answer."""
         try:
             return self._connection.execute(query, values).fetchone()

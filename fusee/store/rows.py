@@ -86,6 +86,8 @@ PAGE = "SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?"
 ENOUGH_BYTES = 8 * MIB
 """A journal may have 256 MiB, and who goes through all runs asks for hundreds at a time."""
 _DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
+_OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
+"""What is said of a value that damage has made another type of. Neither has a code of its own."""
 _LATEST_US = (1 << 63) - 1
 
 _grown_of = attrgetter(*_GROWS)
@@ -106,7 +108,7 @@ def read_runs(
     rows: dict[RunKey, tuple[RunRow, int]] = {}
     for first in range(0, len(keys), ROWS_AT_ONCE_MAX):
         asked = _encode_json(keys[first : first + ROWS_AT_ONCE_MAX]).decode()
-        found = _decoded(_decode_runs, connection.execute(_READ, (asked,)).fetchone())
+        found = decoded(_decode_runs, connection.execute(_READ, (asked,)).fetchone())
         for row, digest in _checked(paced(found, pause)):
             rows[row.id, row.ordinal] = row, digest
     return rows
@@ -161,7 +163,7 @@ def _read_heads(
     connection: sqlite3.Connection, selection: str, values: Sequence[object]
 ) -> list[tuple[RunRow, int, str]]:
     found = connection.execute(f"{_READ_HEADS} FROM ({selection}) AS runs", values).fetchone()
-    return _decoded(_decode_heads, found)
+    return decoded(_decode_heads, found)
 
 
 def _whole(row: RunRow, checksum: int, turns: bytes) -> tuple[RunRow, bytes]:
@@ -204,7 +206,7 @@ def read_expired(
 ) -> list[tuple[RunRow, int]]:
     """Return closed runs whose time is over, with their digests: first those who were first."""
     found = connection.execute(_READ_EXPIRED, (now_us, runs_max)).fetchone()
-    return _checked(_decoded(_decode_runs, found))
+    return _checked(decoded(_decode_runs, found))
 
 
 def first_expiry_us(connection: sqlite3.Connection) -> int | None:
@@ -228,7 +230,7 @@ def read_gone(
     """Return what earlier marks left of IDs, with its digest."""
     asked = _encode_json(list(id_hashes)).decode()
     found = connection.execute(_READ_GONE, (asked,)).fetchone()
-    return {row.id_hash: (row, digest) for row, digest in _checked(_decoded(_decode_gone, found))}
+    return {row.id_hash: (row, digest) for row, digest in _checked(decoded(_decode_gone, found))}
 
 
 def read_all_gone(
@@ -236,7 +238,7 @@ def read_all_gone(
 ) -> list[tuple[GoneRow, int]]:
     """Return what is left of IDs in order of their hashes, behind one; -1 is before the first."""
     found = connection.execute(_READ_ALL_GONE, (after, rows_max)).fetchone()
-    return _checked(_decoded(_decode_gone, found))
+    return _checked(decoded(_decode_gone, found))
 
 
 def write_gone(connection: sqlite3.Connection, rows: Iterable[tuple[GoneRow, int]]) -> None:
@@ -251,7 +253,8 @@ _Item = TypeVar("_Item")
 _Row = TypeVar("_Row", RunRow, GoneRow)
 
 
-def _decoded(decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
+def decoded(decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
+    """Return the rows in an answer of JSON. Raises `RunStoreDamaged`."""
     try:
         return decode(*found)
     except msgspec.MsgspecError as error:
@@ -273,5 +276,7 @@ def check_row(row: RunRow | GoneRow, checksum: int) -> int:
 
 def is_damage(error: BaseException) -> bool:
     """Whether the file is at fault. A failing disk or a lack of descriptors may hide a good one."""
+    if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_OF_NO_TYPE):
+        return True
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF
     return isinstance(error, RunStoreDamaged) or code in _DAMAGE

@@ -6,6 +6,8 @@ need are partial: a run that waits costs some 300 bytes.
 
 `chunks` has row IDs, though nobody asks for them. Without, SQLite reads a row whole to compare its
 key: where 3 in 100 chunks had a megabyte, adding small ones took 37 times as long.
+
+The twins are there for damage: that a row is missing has no checksum, so two must say it (RS-23).
 """
 
 from __future__ import annotations
@@ -63,6 +65,8 @@ CREATE TABLE gone (
     checksum INTEGER NOT NULL
 ) STRICT;
 CREATE INDEX runs_by_id ON runs (id, ordinal, request);
+CREATE INDEX runs_by_id_twin ON runs (id, ordinal, request);
+CREATE INDEX gone_twin ON gone (id_hash, ordinal);
 CREATE INDEX runs_by_status ON runs (status);
 CREATE INDEX runs_due ON runs (due_us, shard) WHERE due_us != 0;
 CREATE INDEX runs_awake ON runs (awake) WHERE awake = 1;

@@ -15,6 +15,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import MIB
 from fusee.engine.fold import paced
 from fusee.sdk.logs import logger
+from fusee.store.indexes import check_indexed
 from fusee.store.rows import PAGE, is_damage, journals_of, read_all_gone
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ LOOK_S: Final = 1.0
 PASS_S: Final = 3600.0
 """A small store is read in one look, and then not for a while."""
 ROWS: Final = 250
-"""So many a look, 1.5 ms with small journals: a million runs in a little over an hour."""
+"""So many a look: a million runs in a little over an hour."""
 BYTES_MAX: Final = 1 * MIB
 """Behind so much of journals a look ends."""
 
@@ -84,6 +85,7 @@ class Scrubbing:
                 if size_bytes >= BYTES_MAX:
                     break
             if self._number > before:
+                check_indexed(self._connection, before, self._number)
                 return False
             self._id_hash = -1
         gone = read_all_gone(self._connection, self._id_hash, ROWS)

@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, Engine, RunNotFound, SearchKey, Signal, StillRunning, workflow
 from fusee.testing import Simulator
 from tests.embed.test_group_calls import three
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -225,3 +225,17 @@ async def test_an_ordinal_that_no_run_can_have_is_refused_and_the_engine_goes_on
             with pytest.raises(ValueError, match="runs of an ID are counted from 1"):
                 await asking
         assert await engine.delete("a", 1)
+
+
+@in_loop
+async def test_a_handle_does_not_ask_for_each_deleted_run_behind_its_own() -> None:
+    async with opened() as engine:
+        for _ in range(50):
+            await engine.options(reuse="allow").run(greet, "a", "you")
+            await engine.delete("a")
+        table, statements = engine.life.core.table, []
+        await until(lambda: not table.is_gone("a", 50))
+        engine.life.assembly.stored.database.connection.set_trace_callback(statements.append)
+
+        assert table.follow("a", 1) is None
+        assert len(statements) < 10
