@@ -100,6 +100,8 @@ class Membership:
     """What people call this replica."""
     on_handover: Callable[[OnAsked], None]
     """Says whom operators ask to hand over the lead."""
+    is_store_going: Callable[[], bool] = lambda: False
+    """Whether the run store is being replaced by another replica's (C-17)."""
 
 
 @dataclass(slots=True)

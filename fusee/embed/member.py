@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import fusee
-from fusee.base.errors import NotPrimary
+from fusee.base.errors import NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.embed.group_client import GroupClient
 from fusee.embed.handover import Handover
 from fusee.embed.serving import Serving
 from fusee.engine.roles import Roles
+from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     import asyncio
@@ -22,7 +23,10 @@ if TYPE_CHECKING:
     from fusee.embed.client import Client
     from fusee.embed.programs import Registry
     from fusee.engine.commitlog import Following, Leading
+    from fusee.engine.index import RunIndex
     from fusee.io.step_runner import StepRunner
+
+LOGGER = logger("fusee")
 
 
 class Member:
@@ -44,6 +48,9 @@ class Member:
         self.roles = Roles(here.core, membership.log, membership.fold)
         self._here = here
         self._wake = wake
+        self._is_store_going = membership.is_store_going
+        self._damaged: RunIndex | None = None
+        """With this store the engine cannot follow; it waits for the next one (C-17)."""
         serving = Serving(
             here,
             lambda: self.roles.takes_calls,
@@ -69,10 +76,18 @@ class Member:
 
     def look(self) -> None:
         """After each iteration: read what the group has decided, and lead when it is time."""
-        if self.roles.leads:
+        index = self._here.core.table.index
+        if self.roles.leads or index is self._damaged:
             return
-        if self.roles.look():
-            self._wake()
+        try:
+            if self.roles.look():
+                self._wake()
+        except RunStoreDamaged as error:
+            if not self._is_store_going():
+                raise
+            # Were it to stop, its node would too, before that store is here: in each life.
+            self._damaged = index
+            LOGGER.error("this replica waits for the run store of another one: %s", error)
         if self.roles.leads:
             self.client.role_changed()
 

@@ -135,7 +135,9 @@ def take_seat(
         SEAL_SLOW_S,
         thread.reports,
         stored,
-        membership=Membership(seat, fold, thread.calls, name, thread.handovers.listen),
+        membership=Membership(
+            seat, fold, thread.calls, name, thread.handovers.listen, store.is_going
+        ),
         seat=seat,
         thread=thread,
         space=space,

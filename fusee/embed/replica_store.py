@@ -71,7 +71,9 @@ class ReplicaStore:
             LOGGER.warning("%s. So it is taken from another replica", refused)
             place, is_whole = MemoryPlace(), False  # Nothing is written before that is here.
             database = create_database(place.connect(), StoreState(self._group_id))
-        if not is_whole:
+        # One that is built anew needs the log before the checkpoint, which nobody mends (H-5).
+        is_anew = not self._replaced and database.state.applied_op < self._checkpoint.op
+        if not is_whole or (is_anew and not self._is_alone):
             self._ruin()
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is founded on a log without its beginning needs this one to begin.
@@ -88,6 +90,10 @@ class ReplicaStore:
         if self._ruined_op != self._op:
             self._ruined_op = self._op
             self.on_ruined(self._op)
+
+    def is_going(self) -> bool:
+        """Return whether another replica's store is to take the place of the engine's, or has."""
+        return self._ruined_op == self._op or self.has_new
 
     def condemn(self) -> None:
         """Have the next process make up for the store in force."""
