@@ -32,7 +32,6 @@ from fusee.node.group_node import GroupNode
 from fusee.node.handover_line import HandoverLine
 from fusee.node.member_desk import MemberDesk
 from fusee.node.store_line import StoreLine
-from fusee.vr.store_duties import Ruined
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -250,7 +249,9 @@ class NodeThread:
 
     def lack_store(self, store_op: int) -> None:
         """The run store in force is damaged or gone: take another replica's (C-17)."""
-        self._wake(lambda: self.node.on_store(Ruined(store_op)))
+        store = self.node.store
+        assert store is not None, "there is a run store"
+        self._wake(lambda: store.ruined(store_op))
 
     def stop(self, error: BaseException | None) -> None:
         """Let nothing commit here any more."""

@@ -22,6 +22,7 @@ from fusee.vr.store_duties import (
     ManifestRead,
     ReadChunk,
     ReadManifest,
+    Ruined,
     StageChunk,
     Use,
 )
@@ -96,6 +97,8 @@ class StoreLine:
         """What others ask for: again and again while it is being answered."""
         self._replaced = 0
         """How often another store has taken the place of the one in force."""
+        self._used_op: int | None = None
+        """Which one did so last."""
 
     def made(self, replaced: int, checkpoint: Checkpoint) -> None:
         """The store has come to a mark, unless it has been replaced since.
@@ -105,6 +108,11 @@ class StoreLine:
         if replaced == self._replaced:
             self._on_outcome(Made(checkpoint))
 
+    def ruined(self, store_op: int) -> None:
+        """A store is damaged or gone, unless another one has taken its place since (C-17)."""
+        if self._used_op in (None, store_op):
+            self._on_outcome(Ruined(store_op))
+
     def carry_out(self, duties: Iterable[StoreDuty]) -> None:
         """Have duties done. Their outcomes come later, never within this call."""
         for duty in duties:
@@ -112,7 +120,9 @@ class StoreLine:
                 continue
             if isinstance(duty, ReadManifest | ReadChunk):
                 self._asked.add(duty)
-            self._replaced += isinstance(duty, Use)
+            if isinstance(duty, Use):
+                self._replaced += 1
+                self._used_op = duty.checkpoint.op
             self._run(partial(self._work, duty))
 
     def _work(self, duty: StoreDuty) -> None:

@@ -9,7 +9,16 @@ from fusee.log.batch import BatchKind
 from fusee.log.superblock import Checkpoint
 from fusee.node.store_line import StoreLine
 from fusee.vr.state import Limits
-from fusee.vr.store_duties import Build, Collect, Made, ReadChunk, ReadManifest, StageChunk
+from fusee.vr.store_duties import (
+    Build,
+    Collect,
+    Made,
+    ReadChunk,
+    ReadManifest,
+    Ruined,
+    StageChunk,
+    Use,
+)
 from sim.protocol.store import MemberStore, checkpoint_at
 from tests.node.groups import DISK_NS, Desk, Group
 
@@ -126,3 +135,16 @@ def test_a_mark_is_ordered_once_and_carries_nothing(group):
     kinds = [frame.batch.kind for frame in primary.storage.disk.frames]
     assert kinds.count(BatchKind.CHECKPOINT_MARK) == 1
     assert primary.seat.committed == 2
+
+
+def test_damage_of_a_store_that_has_been_replaced_is_not_held_against_the_next_one():
+    heard, waiting = [], []
+    line = StoreLine(
+        Shelf(MemberStore()), waiting.append, waiting.append, heard.append, heard.append
+    )
+    line.carry_out([Use(Checkpoint(7))])
+
+    line.ruined(0)
+    line.ruined(7)
+
+    assert heard == [Ruined(7)]
