@@ -11,6 +11,7 @@ from fusee.log.segment import DATA_START
 from fusee.testing.device import SimDevice
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import number
+from fusee.testing.store_disk import StoreDisks
 from fusee.testing.world import World
 from sim.cluster.process import ReplicaProcess
 from sim.protocol.disk import GROUP
@@ -20,6 +21,9 @@ if TYPE_CHECKING:
     from fusee.embed.programs import Registry
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness
+
+STORE_LOST = 0.5
+"""How often a disk loses its run store, for each time that its log rots (C-17)."""
 
 
 class Machine(World):
@@ -77,11 +81,14 @@ class Machine(World):
         return int(random.expovariate(1 / (3_000 if random.random() < 0.02 else 20)))
 
     def decay(self) -> None:
-        """Let a unit of what was written rot, if this disk does so.
+        """Let a unit of what was written rot, or the run store be gone, if this disk does so.
 
         One in a segment: of two frames that lie side by side the one tells what the other was.
         """
         random = self.random
+        if self.lives > 1 and random.random() < self.rot * STORE_LOST:
+            self.stores = StoreDisks()
+            self.marks.hit("fault:store-lost")
         files = self.disk.names
         sound = [name for name in self.written if name in files and not files[name].damaged]
         if not sound or random.random() >= self.rot:

@@ -45,7 +45,7 @@ MARKS: Final = (
     *(f"death:{point}" for point in POINTS),
     *HAPPENINGS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
-    "step:timed-out", "log:let-go", "store:exchanged",
+    "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
