@@ -119,8 +119,8 @@ class Parking:
         found = index.due(self._read_to, until_us, self.window_runs_max)
         self._armed += len(found)
         for due in found:
-            if core.table.is_gone(due.workflow_id, due.ordinal):
-                continue
+            if due.ordinal <= core.table.last_gone(due.workflow_id):
+                continue  # It has ended, which the store is still to learn.
             key = TimerKey(*due, PARKED_POSITION)
             run = core.table.remembered(due.workflow_id)
             # What memory knows of a run is newer.

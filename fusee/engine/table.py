@@ -95,7 +95,7 @@ class RunTable:
         # Most IDs that memory does not know are new, and then this question is the only one.
         last = self.index.last_ordinal(workflow_id)
         stored = self.index.find(workflow_id) if last else None
-        gone = max(self._gone.get(workflow_id, ()), default=0)
+        gone = self.last_gone(workflow_id)
         if stored is None or stored.ordinal <= gone:
             self._absent = workflow_id, max(gone, last)
             return None
@@ -133,6 +133,10 @@ class RunTable:
     def is_gone(self, workflow_id: str, ordinal: int) -> bool:
         """Whether a run was deleted that the store may still have."""
         return ordinal in self._gone.get(workflow_id, ())
+
+    def last_gone(self, workflow_id: str) -> int:
+        """Return the newest of an ID's runs that are so, 0 if none."""
+        return max(self._gone.get(workflow_id, ()), default=0)
 
     def follow(self, workflow_id: str, ordinal: int | None) -> Run | Finished | None:
         """Return the run that a handle leads to: of those that continue one, the newest (CN-4)."""

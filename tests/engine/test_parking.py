@@ -1,0 +1,32 @@
+"""Which parked runs of a store an engine arms timers for."""
+
+from __future__ import annotations
+
+from fusee.embed.stored import Stored
+from fusee.store.opening import open_database
+from fusee.testing.store_disk import StoreDisk
+from sim.scenarios.role_group import Group, Seat
+from sim.store.run_log import GROUP_ID, RunLog
+from tests.engine.test_roles import core_of
+
+
+def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after_it():
+    log, disk = RunLog(), StoreDisk()
+    for workflow_id in ("ends", "sleeps"):
+        log.start(workflow_id)
+        log.park(workflow_id, due_us=1)
+    log.seal()
+    database = open_database(disk, GROUP_ID, base_op=0)
+    database.apply(log.batches)
+    stored = Stored(database, disk)
+    log.close("ends")
+    log.start("ends")
+    log.close("ends")
+    log.delete("ends", 2)
+    log.seal()
+    stored.take(log.batches[1:])
+    core = core_of(Seat(Group(), 0), stored.recovery.table)
+
+    core.parking.begin()
+
+    assert [key.workflow_id for key in core.timers.live] == ["sleeps"]
