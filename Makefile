@@ -43,7 +43,9 @@ types: $(DEV) ## pyright strict and mypy strict, on the package and on code that
 EVICTED := continue_as_new ends evicted_runs fired_unseen queries replay_asyncio retries \
 	search_attributes signals slots starts steps timeouts
 
+# Compiled first: where Python is told to write no bytecode, each process of a test would do it anew.
 unit: $(DEV)
+	@$(BIN)/python -m compileall -q fusee sim cluster examples bench tests/support tests/real
 	@$(BIN)/python -m pytest -q -n 2 -m 'not serial'
 	@$(BIN)/python -m pytest -q -m serial
 	@$(BIN)/python -m pytest -q -n 2 --evict $(EVICTED:%=tests/embed/test_%.py)
