@@ -105,6 +105,11 @@ class Filing:
             self._make_room()
         self._judge()
 
+    @property
+    def is_stuck(self) -> bool:
+        """Whether new work waits for a store that cannot be written."""
+        return self._is_slowed and self.store.failure is not None
+
     def _applied(self) -> None:
         """The store has more than before."""
         if self._is_closed:

@@ -379,9 +379,9 @@ class Keeper:
         self._put_back(done.batches)
         error = done.error
         assert error is not None
-        self.index.note(error)
         if isinstance(error, sqlite3.Error) and not _may_pass(error):
             error = RunStoreDamaged(f"the run store cannot be written: {error}")
+        self.index.note(error)  # One that is written no more is made up for, too (C-17).
         if type(self.failure) is not type(error):
             LOGGER.error(
                 "the run store falls behind, the log keeps what it lacks: %s", error, exc_info=error
