@@ -37,6 +37,7 @@ class ReplicaStore:
         """Made before the node begins, which may exchange the store at once."""
         self.shelf = Shelf(stores)
         self.shelf.on_installed = self._installed
+        self.shelf.on_distrusted = self._distrusted
         self.shelf.want_mark = lambda: wake(self._tell)
         self.on_new: Callable[[], object] = _nobody
         """Is told that there is another store, or that a mark is wanted."""
@@ -85,6 +86,12 @@ class ReplicaStore:
         place.condemn()
         if not (self._is_alone or self.has_new):
             self._ruin()
+
+    def _distrusted(self) -> None:
+        """Any thread: the store that the node has is wrong; the engine may not have it yet."""
+        store_op = self._installed_ops[-1] if self._installed_ops else self._op
+        self._stores.place(store_op).condemn()
+        self._wake(lambda: self.on_ruined(store_op))
 
     def _ruin(self) -> None:
         if self._ruined_op != self._op:

@@ -18,6 +18,7 @@ from fusee.vr.store_duties import (
     ChunkStaged,
     Collect,
     Collected,
+    Distrust,
     Made,
     ManifestRead,
     ReadChunk,
@@ -61,6 +62,10 @@ class Checkpoints(Protocol):
 
     def build(self, checkpoint: Checkpoint) -> bytes:
         """Make a store of the chunks, durable and read back once; return its content id."""
+        ...
+
+    def distrust(self, checkpoint: Checkpoint) -> None:
+        """Take the store in force for damaged: a quorum holds something else there (C-18)."""
         ...
 
     def install(self, checkpoint: Checkpoint) -> None:
@@ -151,6 +156,9 @@ def do(store: Checkpoints, duty: StoreDuty) -> StoreOutcome | None:
             return ChunkStaged(checkpoint, duty.hash)
         case Build():
             return Built(checkpoint, store.build(checkpoint))
+        case Distrust():
+            store.distrust(checkpoint)
+            return None
         case Use():
             store.install(checkpoint)
             return None

@@ -52,6 +52,8 @@ class Shelf:
         """Is told when `is_wanted` becomes true."""
         self.on_installed: Callable[[int], object] = _nobody
         """Is told that another store is in force, and of which op."""
+        self.on_distrusted: Callable[[], object] = _nobody
+        """Is told that the store in force is wrong."""
         self._stores = stores
         self._room_look_s = room_look_s
         self._is_short = False
@@ -127,7 +129,8 @@ class Shelf:
         if checkpoint != self._given:
             self._export()
         with self._lock:
-            if checkpoint == self._given:
+            # Who has no store asks for the checkpoint of op 0, which here stands for none.
+            if checkpoint == self._given and self._hashes:
                 return self._hashes
         self._want_after(checkpoint)
         return None
@@ -221,6 +224,15 @@ class Shelf:
         while not self._has_room():
             if self._closed.wait(self._room_look_s):
                 raise EngineStopped("the engine is closed")
+
+    def distrust(self, checkpoint: Checkpoint) -> None:
+        """The store in force is outvoted."""
+        LOGGER.error(
+            "at batch %d the run store holds something else than those of most replicas, so it is"
+            " taken from one of them. Check this disk",
+            checkpoint.op,
+        )
+        self.on_distrusted()
 
     def install(self, checkpoint: Checkpoint) -> None:
         """The superblock names the store that was built."""

@@ -68,6 +68,7 @@ def look(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if checkpoints.cover(state):
         normal.after_write(state, ready, has_moved=True)
     checkpoints.keep(state, ready)
+    checkpoints.give_in(state, ready)
     fetching.replace_ruined(state)
     if state.checkpoints.fetch is not None:
         jumping.use(state, now_ns, ready)

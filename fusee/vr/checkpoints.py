@@ -27,7 +27,7 @@ from fusee.vr.fetching import Fetch
 from fusee.vr.promises import may_vouch
 from fusee.vr.quorum import quorum_op
 from fusee.vr.ready import Keep
-from fusee.vr.store_duties import Use
+from fusee.vr.store_duties import Distrust, Use
 
 if TYPE_CHECKING:
     from fusee.vr.ready import Ready
@@ -55,6 +55,10 @@ class Checkpoints(msgspec.Struct):
     """The log was kept longer for that."""
     settled_op: int = 0
     """f + 1 members have a checkpoint of this op or of a later one."""
+    agreed: Checkpoint = Checkpoint()
+    """One that a quorum has named alike."""
+    is_distrusted: bool = False
+    """The own store has held something else than that, and is given to nobody (C-18)."""
     reported: dict[int, Checkpoint] = {}
     reported_view: int = 0
     """The view in which those reports came."""
@@ -113,6 +117,7 @@ def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
     if kept.is_fetched:
         known.fetch, known.made = None, kept.checkpoint
         known.covers = True
+        known.is_distrusted = False
         if known.ruined_op is not None:
             known.own = known.before = kept.checkpoint
             known.ruined_op = None
@@ -145,6 +150,7 @@ def on_installed(state: ReplicaState, checkpoint: Checkpoint, ready: Ready) -> N
     known.own = known.before = known.made = checkpoint
     known.floor_op = checkpoint.op
     known.fetch = known.ruined_op = None
+    known.is_distrusted = False
     state.head_ts_us = max(state.head_ts_us, checkpoint.ts_us)
     ready.store.append(Use(checkpoint))
 
@@ -157,9 +163,6 @@ def on_report(state: ReplicaState, slot: int, reported: Checkpoint) -> None:
     known = _known_in_view(state)
     if known.reported.get(slot) == reported:
         return
-    for other in (known.own, known.before, *known.reported.values()):
-        if other.op == reported.op and other != reported:
-            raise Diverged(reported.op, f"the run store of member {slot} holds something else")
     known.reported[slot] = reported
     settle(state)
 
@@ -167,8 +170,25 @@ def on_report(state: ReplicaState, slot: int, reported: Checkpoint) -> None:
 def settle(state: ReplicaState) -> None:
     """Count who has which checkpoint; the others hear of it with the next heartbeat."""
     known = _known_in_view(state)
-    held = [OpNumber(one.op) for one in (known.own, *known.reported.values())]
+    named = [known.own, *known.reported.values()]
+    held: list[OpNumber] = []
+    for one in named:
+        alike, there = named.count(one), sum(other.op == one.op for other in named)
+        if alike >= state.quorum:
+            known.agreed = one
+        if alike >= state.quorum or alike == there:  # What is disputed lets no log go.
+            held.append(OpNumber(one.op))
+    if not held and len(named) == state.member_count and len({one.op for one in named}) == 1:
+        raise Diverged(known.own.op, "no quorum of run stores holds the same")
     known.settled_op = max(known.settled_op, quorum_op(held, state.quorum))
+
+
+def give_in(state: ReplicaState, ready: Ready) -> None:
+    """Have the own store replaced if a quorum holds something else at the same mark (C-18)."""
+    known = state.checkpoints
+    if known.own.op == known.agreed.op and known.own != known.agreed and not known.is_distrusted:
+        known.is_distrusted = True
+        ready.store.append(Distrust(known.own))
 
 
 def _known_in_view(state: ReplicaState) -> Checkpoints:

@@ -34,6 +34,7 @@ def beat(state: ReplicaState, ready: Ready) -> None:
         sent_ns=state.beat_ns,
         silence_ns=state.silence_ns,
         settled_op=state.checkpoints.settled_op,
+        agreed=state.checkpoints.agreed,
         acked=tuple(state.durable.get(slot, 0) for slot in range(state.member_count)),
     )
     ready.messages += [(slot, message) for slot in state.listeners]

@@ -32,7 +32,7 @@ def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
 def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
     """Offer the newest checkpoint that the superblock names."""
     checkpoint = state.checkpoints.own
-    if checkpoint.op and may_speak(state):
+    if checkpoint.op and may_speak(state) and not state.checkpoints.is_distrusted:
         message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
         ready.messages.append((slot, message))
 

@@ -83,6 +83,8 @@ class Commit(Message, frozen=True, tag=3):
     """By slot: how far each member has acknowledged the log of this view (RM-1)."""
     settled_op: int = 0
     """f + 1 members have a checkpoint of this op or of a later one (C-4)."""
+    agreed: Checkpoint = Checkpoint()
+    """A checkpoint that a quorum has named alike (C-18)."""
 
 
 class ExitView(Message, frozen=True, tag=4):

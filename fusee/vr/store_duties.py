@@ -59,6 +59,12 @@ class Built(msgspec.Struct, frozen=True):
     content_id: bytes
 
 
+class Distrust(msgspec.Struct, frozen=True):
+    """At this checkpoint the store in force held something else than a quorum; then `Ruined`."""
+
+    checkpoint: Checkpoint
+
+
 class Use(msgspec.Struct, frozen=True):
     """The superblock names the store that was built: go on with that one.
 
@@ -119,5 +125,5 @@ class Ruined(msgspec.Struct, frozen=True):
     """Which one it is, by the superblock."""
 
 
-StoreDuty = Collect | StageChunk | Build | Use | ReadManifest | ReadChunk
+StoreDuty = Distrust | Collect | StageChunk | Build | Use | ReadManifest | ReadChunk
 StoreOutcome = Collected | ChunkStaged | Built | ManifestRead | ChunkRead | Made | Ruined

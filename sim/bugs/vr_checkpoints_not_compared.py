@@ -1,6 +1,6 @@
 DESCRIPTION = "Run stores are not compared (C-1)."
 MODULE = "fusee.vr.checkpoints"
-FRAGMENT = "        if other.op == reported.op and other != reported:\n"
-INSTEAD = "        if other.op == reported.op and other.hash != reported.hash:\n"
+FRAGMENT = "named.count(one),"
+INSTEAD = "sum(other.hash == one.hash for other in named),"
 LEVEL = "protocol"
 SCENARIO = "different_stores_stop_the_group"

@@ -19,9 +19,11 @@ from fusee.vr.store_duties import (
     ChunkStaged,
     Collect,
     Collected,
+    Distrust,
     Made,
     ManifestRead,
     ReadManifest,
+    Ruined,
     StageChunk,
     Use,
 )
@@ -70,6 +72,9 @@ class MemberStore:
         match duty:
             case Use():
                 return None  # `install` was part of the same write as the superblock.
+            case Distrust():
+                self.is_ruined = True
+                return Ruined(0)
             case Made():
                 self._keep(duty.checkpoint)
                 return duty

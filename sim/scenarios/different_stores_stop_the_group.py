@@ -1,4 +1,4 @@
-"""C-1: the run store of a member holds something else at a mark, and that is noticed there."""
+"""C-1: the run store of each member holds something else at a mark, and that is noticed there."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from sim.scenarios.checkpoint_play import CheckpointPlay
 
 def play(play: CheckpointPlay) -> None:
     leader = play.lead()
-    backup, _ = play.others(leader)
     play.mark(leader)
-    said = play.said(backup, PrepareOk)[-1]
-    other = replace(said.checkpoint, content_id=b"another content.")
     try:
-        play.members[leader].hear(backup, replace(said, checkpoint=other))
+        for backup in play.others(leader):
+            said = play.said(backup, PrepareOk)[-1]
+            other = replace(said.checkpoint, content_id=bytes([backup]) * 16)
+            play.members[leader].hear(backup, replace(said, checkpoint=other))
     except Diverged:
         play.crash(leader)
     else:
-        raise ScenarioFailed("two replicas hold different things, and nobody has noticed")
+        raise ScenarioFailed("all replicas hold different things, and nobody has noticed")

@@ -16,6 +16,7 @@ from fusee.store.opening import open_database
 from fusee.store.places import file_of
 from fusee.store.shelf import Shelf
 from fusee.store.stores import StoreFiles
+from fusee.testing.store_disk import StoreDisks
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
 
@@ -214,3 +215,10 @@ def test_what_is_of_no_use_leaves_no_store_behind(donor: Replica, late: Replica)
     before = {path.name for path in late.directory.iterdir()}
     take(late, donor, checkpoint, chunks[:-1])
     assert {path.name for path in late.directory.iterdir()} - before == {"runs-taken"}
+
+
+def test_a_shelf_that_has_no_checkpoint_gives_no_empty_one_and_has_one_made() -> None:
+    shelf = Shelf(StoreDisks())
+
+    assert shelf.export_chunks(Checkpoint()) is None
+    assert shelf.is_wanted
