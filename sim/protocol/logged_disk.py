@@ -16,11 +16,12 @@ from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory, read_superblock
 from fusee.io.member import open_member
 from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name
-from fusee.log.superblock import BatchId, Checkpoint, Unknown
+from fusee.log.superblock import BatchId, Unknown
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Disk
 from fusee.vr.ready import Rewrite, Write
 from sim.protocol.checkers import Broken
+from sim.protocol.described import held_by, said_by
 from sim.protocol.disk import GROUP, TIMING, Condition, Frame, MemberDisk, beginning_of
 from sim.protocol.numbers import member_table
 
@@ -222,7 +223,7 @@ class LoggedDisk(MemberDisk):
         """Let the model be what the bytes say, if it is possible."""
         litter = _litter(self._platters)
         self._open(self._platters.clone())
-        found = _said(self._opened)
+        found = said_by(self._opened)
         self._device.power_off()
         for disk in possible:
             booted = LoggedDisk._copy(disk)  # type: ignore[arg-type]
@@ -233,7 +234,7 @@ class LoggedDisk(MemberDisk):
                 self.bracket, self.staged = disk.bracket, disk.staged
                 self.checkpoint, self.store = disk.checkpoint, disk.store
                 return
-        allowed = "\n".join(_held(disk, self._opened.superblock.base.op) for disk in possible)
+        allowed = "\n".join(held_by(disk, self._opened.superblock.base.op) for disk in possible)
         raise Broken(f"after a crash the log says\n{found}, and may say\n{allowed}")
 
     # ------------------------------------------------------------ the next life
@@ -247,9 +248,9 @@ class LoggedDisk(MemberDisk):
             with suppress(PowerLost):
                 self._open(self._platters, self._random)
         self._open(self._platters, life=life)
-        found = _said(self._opened)
+        found = said_by(self._opened)
         if not self._agrees(self, found, litter):
-            should = _held(self, self._opened.superblock.base.op)
+            should = held_by(self, self._opened.superblock.base.op)
             raise Broken(f"opened, the log says\n{found}, and should say\n{should}")
         self._follow()
 
@@ -262,9 +263,9 @@ class LoggedDisk(MemberDisk):
         base_op, end = self._opened.superblock.base.op, self._opened.end.place
         # An opening that was cut off may have covered it already.
         places = {(end.file, end.offset), (end.file, end.offset - BLOCK_SIZE)}
-        if _held(booted, base_op) != found and litter & places and booted.unknown is None:
+        if held_by(booted, base_op) != found and litter & places and booted.unknown is None:
             booted.unknown = Unknown(len(booted.frames) + 1, booted.log_view)
-        return _held(booted, base_op) == found
+        return held_by(booted, base_op) == found
 
     @property
     def opened(self) -> OpenedMember:
@@ -359,50 +360,3 @@ def _litter(platters: Disk) -> set[tuple[str, int]]:
 
 def _sound(error: BaseException | None) -> None:
     assert error is None
-
-
-def _said(opened: OpenedMember) -> str:
-    """Return what a log says of itself, in a form that compares."""
-    log = opened.log._content.log
-    lookup = opened.log._lookup()
-    superblock = opened.superblock
-    covered_op = superblock.checkpoint.op
-    batches: list[tuple[bytes, bool]] = []
-    for op in range(log.base.op + 1, log.head.op + 1):
-        batch = lookup.batch(op)
-        if batch is not None:
-            batches.append((batch.hash, True))
-        else:
-            batches.append((b"" if op <= covered_op else log.damaged[op], False))
-    promises = superblock.view, superblock.log_view, superblock.vouch, superblock.unknown
-    return _described(*promises, superblock.checkpoint, batches)
-
-
-def _held(disk: MemberDisk, base_op: int) -> str:
-    """Return the same of a modelled disk, whose log begins where the real one does."""
-    batches: list[tuple[bytes, bool]] = []
-    for frame in disk.frames[base_op:]:
-        is_whole = frame.condition is Condition.WHOLE
-        is_covered = not is_whole and frame.batch.op <= disk.checkpoint.op
-        batches.append((b"" if is_covered else frame.batch.hash, is_whole))
-    return _described(disk.view, disk.log_view, disk.vouch, disk.unknown, disk.checkpoint, batches)
-
-
-def _described(
-    view: int,
-    log_view: int,
-    vouch: BatchId,
-    unknown: Unknown | None,
-    checkpoint: Checkpoint,
-    batches: list[tuple[bytes, bool]],
-) -> str:
-    doubt = (
-        "" if unknown is None else f", in doubt about op {unknown.op} of view {unknown.log_view}"
-    )
-    log = " ".join(known.hex()[:6] + "!" * (not is_whole) for known, is_whole in batches)
-    begun = f"{vouch.op}:{vouch.hash.hex()[:6]}"
-    stored = f"{checkpoint.op}:{checkpoint.hash.hex()[:6]}"
-    return (
-        f"view {view}, log view {log_view} from {begun}{doubt}, checkpoint {stored},"
-        f" {len(batches)} batches: {log}"
-    )
