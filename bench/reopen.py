@@ -4,7 +4,7 @@
     raw      the same files read with O_DIRECT and nothing else: what the disk allows
     open     in a fresh process, from `Engine.open` to the end of its `__aenter__`
 
-Two lengths of one log, so that "linear in the tail" is measured, not assumed.
+Two lengths of log, so that "linear in the tail" is measured, not assumed.
 
     python -m bench.reopen build|open|park|first-commit DIR [MIB]     what the row's processes do
 """
@@ -17,14 +17,16 @@ import mmap
 import os
 import random
 import resource
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 from time import perf_counter
+from typing import NoReturn
 
 from bench.rows import Limit, Row
 from bench.stats import p50
-from bench.watch import Watched
+from bench.watch import Watched, take_store_away
 from fusee import Context, Engine, workflow
 
 MIB = 1 << 20
@@ -102,11 +104,12 @@ async def empty(ctx: Context) -> int:
 
 
 async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
-    """Run waves of workflows until this process has written so much log."""
+    """Run waves of workflows until this process has written so much log, and no store has it."""
     watched = Watched(directory, [handle])
     begun = perf_counter()
     number = 0
     async with watched.engine as engine:
+        take_store_away(engine)
         while watched.device.frame_bytes < mib * MIB:
             first = f"{os.getpid()}-{number}"
             await asyncio.gather(*(engine.run(handle, f"{first}-{n}", n) for n in range(wave)))
@@ -118,18 +121,15 @@ async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
     }
 
 
-async def reopen(directory: Path) -> dict[str, float]:
-    """Open, and read one old result to prove that the log was read."""
+async def reopen(directory: Path) -> NoReturn:
+    """Open, and count the runs to prove that the log was read."""
     begun = perf_counter()
     async with Engine.open(directory, workflows=[handle]) as engine:
         took = perf_counter() - begun
-        index = engine.life.core.table.index
-        runs = index.last_number
-        for _, last in index.page(runs - 1, 1):
-            number = int(last.workflow_id.rpartition("-")[2])
-            assert await engine.get(handle, last.workflow_id).result() == number
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    return {"s": took, "runs": runs, "peak_mib": peak}
+        runs = sum(1 for _ in engine.life.core.table.in_memory())
+        peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
+        print(json.dumps({"s": took, "runs": runs, "peak_mib": peak}), flush=True)
+        os._exit(0)  # Else the store would take the tail, and the log let go of it.
 
 
 async def build_parked(directory: Path) -> dict[str, float]:
@@ -180,27 +180,26 @@ def _process(what: str, directory: Path, *more: int) -> dict[str, float]:
 class Tail:
     """A log of one length, and how fast it opens."""
 
-    def __init__(self, directory: Path, frame_bytes: float) -> None:
-        self.mib = frame_bytes / MIB
+    def __init__(self, directory: Path, mib: int, wave: int) -> None:
+        built = _process("build", directory, mib, wave)
+        self.mib, self.steps, self.build_s = built["frame_bytes"] / MIB, built["steps"], built["s"]
         opened = [_process("open", directory) for _ in range(OPENINGS)]
+        assert all(one["runs"] * STEPS == self.steps for one in opened), "all of it is tail"
         self.s = p50([one["s"] for one in opened])
         self.best_s = min(one["s"] for one in opened)
         self.rate = self.mib / self.s
         self.peak_mib = opened[0]["peak_mib"]
         size, raw_s = read_raw(directory)
         self.raw_rate = size / MIB / raw_s
+        shutil.rmtree(directory)
 
 
 def tail_row(place: Path, *, quick: bool) -> Row:
-    """Build half of the log, open it; build the other half, open it again."""
+    """Build a log and open it; the same with one that is twice as long."""
     mib, wave = (TAIL_MIB_QUICK, 100) if quick else (TAIL_MIB, 1000)
     directory, bare = place / "tail", place / "bare"
     fixed_s = min(_process("open", bare)["s"] for _ in range(OPENINGS + 1))
-    first = _process("build", directory, mib // 2, wave)
-    half = Tail(directory, first["frame_bytes"])
-    second = _process("build", directory, mib - mib // 2, wave)
-    full = Tail(directory, first["frame_bytes"] + second["frame_bytes"])
-    steps = first["steps"] + second["steps"]
+    half, full = Tail(directory, mib // 2, wave), Tail(directory, mib, wave)
     linear = (full.best_s - fixed_s) / (half.best_s - fixed_s) / (full.mib / half.mib)
     return Row(
         "reopen",
@@ -214,10 +213,10 @@ def tail_row(place: Path, *, quick: bool) -> Row:
             "open_s": full.s,
             "open_s_half": half.s,
             "tail_mib": full.mib,
-            "steps": steps,
+            "steps": full.steps,
             "raw_read_mib_a_second": full.raw_rate,
             "peak_mib": full.peak_mib,
-            "build_s": first["s"] + second["s"],
+            "build_s": full.build_s,
         },
         [
             Limit("mib_a_second", "", at_least=200, unit="MiB/s"),
@@ -227,9 +226,9 @@ def tail_row(place: Path, *, quick: bool) -> Row:
         ],
         [
             f"{half.mib:,.0f} MiB in {half.s:.2f} s ({half.rate:,.0f} MiB/s), {full.mib:,.0f} MiB "
-            f"in {full.s:.2f} s, empty {fixed_s:.3f} s; {full.s / steps * 1e6:.1f} µs a step",
+            f"in {full.s:.2f} s, empty {fixed_s:.3f} s; {full.s / full.steps * 1e6:.1f} µs a step",
             f"the disk alone, O_DIRECT reads of 1 MiB: {full.raw_rate:,.0f} MiB/s; "
-            f"peak memory {full.peak_mib:,.0f} MiB; built in {first['s'] + second['s']:.0f} s",
+            f"peak memory {full.peak_mib:,.0f} MiB; built in {full.build_s:.0f} s",
         ],
     )
 
@@ -261,6 +260,8 @@ def main() -> None:
         case "build":
             work = build(directory, int(sys.argv[3]), int(sys.argv[4]))
         case "open":
+            for file in directory.glob("runs.db*"):
+                file.unlink()
             work = reopen(directory)
         case "park":
             work = build_parked(directory)

@@ -9,20 +9,11 @@ from time import perf_counter, process_time
 from bench.many import STEPS, WORKFLOWS, count_up, run_all
 from bench.rows import Limit, Row
 from bench.stats import p50, spread
+from bench.watch import take_store_away
 from fusee import Engine
-from fusee.engine.index import NothingStored
 
 ROUNDS, ROUNDS_QUICK = 15, 2
 BLOCK_STEPS = WORKFLOWS * STEPS
-
-
-def _take_store_away(engine: Engine) -> None:
-    """Let an engine that has no runs yet keep them all in memory, which no application can."""
-    life = engine.life
-    assert life.filing is not None
-    life.filing.close()
-    life.filing = None
-    life.core.table.begin_anew(NothingStored())
 
 
 async def _block(engine: Engine, name: str) -> tuple[float, float]:
@@ -46,7 +37,7 @@ async def _measure(place: Path, rounds: int) -> list[Row]:
         Engine.open(place / "with", workflows=[count_up]) as stored,
         Engine.open(place / "without", workflows=[count_up]) as bare,
     ):
-        _take_store_away(bare)
+        take_store_away(bare)
         for engine in (stored, bare):
             await _block(engine, "warm-up")
         for number in range(rounds):

@@ -21,6 +21,7 @@ from fusee.embed.assembly import Assembly, Wake, assemble_on
 from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
 from fusee.engine.commitlog import Stopped
+from fusee.engine.index import NothingStored
 from fusee.io.calibration import calibrate
 from fusee.io.directory import Directory
 from fusee.io.file_device import FileDevice
@@ -29,6 +30,7 @@ from fusee.node.local_node import LocalNode
 from fusee.node.storage import Storage
 from fusee.record.group import Group
 from fusee.sdk.workflow import Workflow
+from fusee.store.places import FilePlace
 from fusee.vr.state import ReplicaState
 
 _MAGIC = b"FsFr"
@@ -127,9 +129,18 @@ class Watched:
         directory = Directory.acquire(self._path)
         calibration = calibrate(self._path)
         self.device = WatchedDevice(self._path, calibration.method, calibration.flush_ns)
-        assembly = assemble_on(self.device, directory, clock, wake)
+        assembly = assemble_on(self.device, directory, clock, wake, place=FilePlace(self._path))
         assert assembly.log is not None
         # Before anything was told of the node: the replica's state and the log go over as they are.
         self.node = WatchedNode(assembly.node.state, assembly.log, clock)
         assembly.node = self.node
         return assembly
+
+
+def take_store_away(engine: Engine) -> None:
+    """Let an engine that has no runs yet keep them all in memory, which no application can."""
+    life = engine.life
+    assert life.filing is not None
+    life.filing.close()
+    life.filing = None
+    life.core.table.begin_anew(NothingStored())
