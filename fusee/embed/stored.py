@@ -49,7 +49,9 @@ class LogNeeded(Exception):
 class LogTail:
     """The newest batches of a log that is being opened."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, keeps_all: bool) -> None:
+        """`keeps_all` where the store is to get all of them: then they stay in memory anyway."""
+        self._keeps_all = keeps_all
         self._batches: deque[Batch] = deque()
         self._bytes = 0
 
@@ -57,7 +59,7 @@ class LogTail:
         """Take the next batch."""
         self._batches.append(batch)
         self._bytes += len(batch.data)
-        while self._bytes > KEPT_BYTES_MAX:
+        while self._bytes > KEPT_BYTES_MAX and not self._keeps_all:
             self._bytes -= len(self._batches.popleft().data)
 
     def from_op(self, from_op: int, log: FileLog) -> Iterator[Sequence[Batch]]:
@@ -115,7 +117,7 @@ def open_with_store(place: Place, open_log: OpenLog) -> tuple[Recovered, Stored]
     """Open a log, as much of it as its store lacks, and the store; see `open_stored`."""
 
     def attempt(*, resumes: bool) -> tuple[Recovered, Stored]:
-        tail = LogTail()
+        tail = LogTail(keeps_all=place.is_empty)
         recovered = open_log(on_batch=tail.keep, resumes=resumes)
         return recovered, open_stored(place, recovered.log, tail)
 
