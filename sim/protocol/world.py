@@ -354,7 +354,10 @@ class World:
             return
         if frame.condition is not Condition.WHOLE:
             return
-        if back or random.random() < 0.5:
+        # An unreadable end at a checkpoint leaves a doubt about the next op, which is another
+        # member's turn. With two copies in doubt only five can go on without an operator (V-14).
+        is_one_too_many = self.plan.members < 5 and frame.batch.op == member.disk.store.applied.op
+        if back or random.random() < 0.5 or is_one_too_many:
             member.disk.rot(frame.batch.op)
         else:
             member.disk.rot_end()
