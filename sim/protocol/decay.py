@@ -1,4 +1,4 @@
-"""Batches that rot while their member is up, which is to find them by itself (H-5)."""
+"""Batches that rot while their member is down, or up: then it is to find them by itself (H-5)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from fusee.testing.seeds import stream
 from sim.protocol.disk import Condition
 
 if TYPE_CHECKING:
+    from random import Random
+
     from sim.protocol.member import Member
     from sim.protocol.world import World
 
@@ -19,7 +21,7 @@ MET_NS: Final = 10_000_000
 
 
 class Decay:
-    """Damages one copy of a batch at most, as `World` does where a member comes back."""
+    """Damages one copy of a batch at most: of each op only the member whose turn it is."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world
@@ -51,6 +53,27 @@ class Decay:
                 world.marks.hit("rot:while-up")
                 if random.random() < 0.5:
                     world.later(int(random.expovariate(1 / MET_NS)), member.miss, op)
+
+    def at_rest(self, member: Member, random: Random) -> None:
+        """Damage the log of a member that is about to come back, near its end."""
+        world, frames = self._world, member.disk.frames
+        if random.random() >= world.plan.rot or not frames:
+            return
+        back = min(int(random.expovariate(0.4)), len(frames) - 1)
+        frame = frames[len(frames) - 1 - back]
+        if frame.batch.op % world.plan.members != member.slot:
+            return
+        if frame.condition is not Condition.WHOLE:
+            return
+        # An unreadable end at a checkpoint leaves a doubt about the next op, which is another
+        # member's turn. With two copies in doubt only five can go on without an operator (V-14).
+        is_one_too_many = world.plan.members < 5 and frame.batch.op == member.disk.store.applied.op
+        if back or random.random() < 0.5 or is_one_too_many:
+            member.disk.rot(frame.batch.op)
+        else:
+            member.disk.rot_end()
+        world.counters["fault:rot"] += 1
+        world.marks.hit(f"rot:{frame.condition.value}")
 
     def is_mended(self) -> bool:
         """Whether all that is up can read all that no checkpoint of its own holds."""

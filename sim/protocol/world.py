@@ -24,7 +24,6 @@ from sim.protocol.calm import Calm
 from sim.protocol.checkers import Checkers
 from sim.protocol.connections import Connections
 from sim.protocol.decay import Decay
-from sim.protocol.disk import Condition
 from sim.protocol.member import Member
 from sim.protocol.numbers import number_for, receiver_of
 from sim.protocol.operator import Operator
@@ -301,7 +300,7 @@ class World:
     def _start(self, member: Member) -> None:
         if not (member.is_up or member.disk.is_barred or member.slot in self._lost):
             if not self.is_peace:
-                self._rot(member)
+                self._decay.at_rest(member, self._fate)
             if self._restored is not None:
                 self._restored.look(member)
             member.start()
@@ -342,27 +341,6 @@ class World:
             if is_all:
                 self.marks.hit("crash:all")
         self.later(self._soon(self.plan.crash_every_ns), self._crash)
-
-    def _rot(self, member: Member) -> None:
-        """Damage one copy of a batch at most: of each op only the member whose turn it is."""
-        random, frames = self._fate, member.disk.frames
-        if random.random() >= self.plan.rot or not frames:
-            return
-        back = min(int(random.expovariate(0.4)), len(frames) - 1)
-        frame = frames[len(frames) - 1 - back]
-        if frame.batch.op % self.plan.members != member.slot:
-            return
-        if frame.condition is not Condition.WHOLE:
-            return
-        # An unreadable end at a checkpoint leaves a doubt about the next op, which is another
-        # member's turn. With two copies in doubt only five can go on without an operator (V-14).
-        is_one_too_many = self.plan.members < 5 and frame.batch.op == member.disk.store.applied.op
-        if back or random.random() < 0.5 or is_one_too_many:
-            member.disk.rot(frame.batch.op)
-        else:
-            member.disk.rot_end()
-        self.counters["fault:rot"] += 1
-        self.marks.hit(f"rot:{frame.condition.value}")
 
     def _change_cut(self) -> None:
         if self.is_peace:
