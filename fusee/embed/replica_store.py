@@ -47,7 +47,7 @@ class ReplicaStore:
         # What a store that was taken made up for is in no log of this replica.
         self._base_op = max(superblock.base.op, superblock.store_op)
         self._is_alone = len(superblock.members) <= 1
-        self.on_ruined: Callable[[int], object] = _nobody_lacks
+        self.on_ruined: Callable[[int], None] = _nobody_lacks
         """Is told, once, that the store in force has to be another replica's (C-17)."""
         self._ruined_op: int | None = None
         self._checkpoint = superblock.checkpoint
