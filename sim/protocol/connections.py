@@ -48,7 +48,7 @@ class Connections:
             self._new.discard(pair)
         elif pair in self._new:
             number = number_of(sender, receiver)
-            if number is not None:
+            if number is not None:  # Else it answers a stranger, who has called (M-5).
                 sender.connected(number)  # It was lost: they connect again.
-            return False
+                return False
         return True

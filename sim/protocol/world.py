@@ -167,7 +167,6 @@ class World:
         self.note("peace")
         self._away = self._fate.sample(self.members, self.plan.away)
         for member in self.members:
-            member.paused_until_ns = 0
             if member in self._away:
                 if member.is_up:
                     member.lose_power(self.crash)
@@ -193,7 +192,7 @@ class World:
         for member in self.current():
             if member in self._away:
                 continue
-            if not member.is_up:
+            if not member.is_up or member.is_paused:
                 return False
             state = member.state
             if not state.is_normal or {state.head_op, state.commit_op, state.durable_op} != {
@@ -365,9 +364,12 @@ class World:
         if self.is_peace:
             return
         member = self._fate.choice(self.members)
-        member.paused_until_ns = self.now_ns + self._soon(150 * MS)
-        self.at(member.paused_until_ns, self._ask, member)  # What has waited meanwhile.
-        self.counters["fault:pause"] += 1
+        # The end of a pause never moves, not for the peace either: writes that wait for it would
+        # be overtaken by later ones, which no disk of ours does.
+        if not member.is_paused:
+            member.paused_until_ns = self.now_ns + self._soon(150 * MS)
+            self.at(member.paused_until_ns, self._ask, member)  # What has waited meanwhile.
+            self.counters["fault:pause"] += 1
         self.later(self._soon(self.plan.pause_every_ns), self._pause)
 
     def _hand_over(self) -> None:
