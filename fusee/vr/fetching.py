@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 
 TRIES_MAX = 8
 """After so many questions without an answer another checkpoint is taken, if one is offered."""
+TRIES_FOR_OLDER_MAX = 128
+"""And after so many an older one: the only member that has this one may be gone for good."""
 
 
 class Fetch(msgspec.Struct):
@@ -68,6 +70,17 @@ def _is_wanted(state: ReplicaState, offered: Checkpoint) -> bool:
     return offered.op >= known.floor_op and offered.op != known.ruined_op
 
 
+def _gives_way(state: ReplicaState, fetch: Fetch, offered: Checkpoint) -> bool:
+    """Whether the checkpoint that is on its way is given up for another one."""
+    if fetch.is_busy:
+        return False
+    if offered.op > fetch.checkpoint.op:
+        return fetch.tries >= TRIES_MAX
+    # What a ruined store had made up for is in no log here.
+    is_of_use = (state.checkpoints.ruined_op or 0) < offered.op < fetch.checkpoint.op
+    return is_of_use and not fetch.is_built and fetch.tries >= TRIES_FOR_OLDER_MAX
+
+
 def on_offer(state: ReplicaState, message: Offer) -> None:
     """A member has let go of the log that this one asked for, and offers what was in it.
 
@@ -79,9 +92,7 @@ def on_offer(state: ReplicaState, message: Offer) -> None:
         return
     if keeping is not None and keeping.is_fetched:
         return  # The superblock is being told of the one in hand.
-    if fetch is not None and (
-        offered.op <= fetch.checkpoint.op or fetch.is_busy or fetch.tries < TRIES_MAX
-    ):
+    if fetch is not None and not _gives_way(state, fetch, offered):
         return
     if state.job is not None and state.job.checkpoint is not None:
         if state.job.is_submitted:

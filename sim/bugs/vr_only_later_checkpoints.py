@@ -1,0 +1,6 @@
+DESCRIPTION = "A checkpoint that nobody gives any more is given up for a later one only (N-9)."
+MODULE = "fusee.vr.fetching"
+FRAGMENT = "    return is_of_use and not"
+INSTEAD = "    return False and not"
+LEVEL = "protocol"
+SCENARIO = "an_older_checkpoint_will_do"
