@@ -107,7 +107,8 @@ class MemberDisk:
             self._install(duty)
         elif isinstance(duty, Keep):
             if duty.is_fetched:
-                self.store.install(duty.checkpoint)
+                # While this was written the old store may have come as far; the log has the rest.
+                self.store.install(duty.checkpoint, self.checkpoint.op)
                 self._uncover(duty.checkpoint.op)
             self.checkpoint = duty.checkpoint
             if not duty.is_awaited:
@@ -139,7 +140,7 @@ class MemberDisk:
         checkpoint = install.checkpoint
         if checkpoint is not None:
             self._begin_at(checkpoint)
-            self.store.install(checkpoint)
+            self.store.install(checkpoint, self.store.applied.op)
             if install.view > self.log_view or install.head.op >= self._doubt_op:
                 self.unknown = None
             self.log_view, self.vouch = install.view, install.start

@@ -113,11 +113,14 @@ class MemberStore:
         """Let nobody have a checkpoint from here any more."""
         self._kept = []
 
-    def install(self, checkpoint: Checkpoint) -> None:
-        """Let the store that was built be the one in force: the superblock names it now."""
+    def install(self, checkpoint: Checkpoint, after_op: int) -> None:
+        """Let the store that was built be the one in force: the superblock names it now.
+
+        Unless the last one is ruined, it must be later than `after_op`.
+        """
         assert self.built is not None, "the superblock names a store that was never built"
         assert self.built.at == checkpoint.at, "the superblock names a store that was never built"
-        is_later = checkpoint.op > self.applied.op
+        is_later = checkpoint.op > after_op
         assert is_later or self.is_ruined, "a store is replaced by an older one (C-7)"
         self.is_ruined = False
         self.applied, self._kept = self.built, [self.built]
