@@ -274,9 +274,12 @@ def test_a_group_of_one_becomes_three_and_five_while_it_commits(fusee, machines)
         grown = fusee(*command)
         assert grown.exit_code == 0, grown.stderr
         assert [machines.hear(slot) for slot in new] == ["member"] * 2
-        assert f"has {new[-1] + 1} replicas since epoch {epoch}; r0 leads" in grown.stdout
         again = fusee(*command)
-        assert (again.exit_code, again.stdout) == (0, grown.stdout)
+        assert again.exit_code == 0, again.stderr
+        for said in (grown.stdout, again.stdout):  # Who leads by then is the machine's doing.
+            assert said.startswith(
+                f"grown: orders has {new[-1] + 1} replicas since epoch {epoch}; "
+            )
     committed = load.end()
     look = until(fusee, seed, "healthy")
     assert look["quorum"]["members"] == 5
