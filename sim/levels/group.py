@@ -12,7 +12,7 @@ from fusee.testing.seeds import stream
 from sim.levels.protocol import MARKS, Options, outcome_of
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.plan import FAMILIES, draw_plan
-from sim.protocol.world import World
+from sim.protocol.world import FAULTS_END_NS, PEACE_NS, World
 
 if TYPE_CHECKING:
     from fusee.testing.outcome import SeedOutcome
@@ -27,7 +27,19 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
     plan = draw_plan(seed, options.without)
 
-    def make_disk(slot: int) -> LoggedDisk:
-        return LoggedDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
+    disks = [
+        LoggedDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
+        for slot in range(plan.members)
+    ]
+    world = World(seed, plan, disks.__getitem__)
+    world.at(FAULTS_END_NS + PEACE_NS // 3, _decide_by_hand, world, disks)
+    return outcome_of(seed, world)
 
-    return outcome_of(seed, World(seed, plan, make_disk))
+
+def _decide_by_hand(world: World, disks: list[LoggedDisk]) -> None:
+    """Be the operator whom a group rightly waits for (V-14): old damage has added a doubt to the
+    one copy of a batch that a seed may damage."""
+    for member in world.members:
+        batch = member.state.undecided if member.is_up else None
+        if batch is not None and any(batch.op in disk.littered_ops for disk in disks):
+            member.give_up(batch)

@@ -75,6 +75,8 @@ class LoggedDisk(MemberDisk):
         self._kept = kept
         self._random = random
         self._said_op = 0
+        self.littered_ops: set[int] = set()
+        """Those that it came to doubt by old damage where its log ended, and by no new fault."""
         self._platters = platters or Disk()
         if platters is None:
             new = new_member(Founded(GROUP), member_table(members), slot)
@@ -265,6 +267,7 @@ class LoggedDisk(MemberDisk):
         places = {(end.file, end.offset), (end.file, end.offset - BLOCK_SIZE)}
         if held_by(booted, base_op) != found and litter & places and booted.unknown is None:
             booted.unknown = Unknown(len(booted.frames) + 1, booted.log_view)
+            self.littered_ops.add(booted.unknown.op)
         return held_by(booted, base_op) == found
 
     @property
