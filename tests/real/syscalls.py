@@ -11,7 +11,8 @@ run, some thirty operations on segments so small that several are made.
 After each fault: the disk is judged against everything that had left the victim. Then a life
 without faults must finish every run, and the disk is judged again. Verdicts:
 
-    kept       every promise held; an engine that got an error stopped or refused to open
+    kept       every promise held; an engine that got an error stopped, or refused to open
+               or, without space for a segment, to start runs
     found      a write that was reported and never made: the next open refused the directory
     outside    the same in the very last frame: no later one witnesses it, and the disk lied
     broken     anything else
@@ -40,7 +41,7 @@ from tests.real.capabilities import why_not
 from tests.real.judge import Judge, facts_on_disk
 from tests.real.lives import INLINE_NS, THREAD_NS, Bench, Life, calibrate_as
 from tests.real.tracing import Injection, Trace, traced
-from tests.real.victim import FINISHED, REFUSED, TINY
+from tests.real.victim import FINISHED, REFUSED, TINY, TURNED_AWAY
 from tests.support.facts import Facts
 
 NEEDS = ("linux", "python", "strace")
@@ -230,7 +231,9 @@ def _look(path: Path, judge: Judge) -> str:
 
 def _manners(life: Life, trace: Trace, injection: Injection) -> Iterator[str]:
     """Yield what a victim did that it must not do after an error."""
-    if life.complaint():
+    # A thread makes the next segment. Whether a start comes after it found no space is a race.
+    was_full = injection.fault == "enospc" and trace.has_injected and not trace.hit_log_file
+    if life.complaint() and not (was_full and life.status == TURNED_AWAY):
         yield life.complaint()
     if injection.fault not in ("eio", "enospc") or injection.call not in _DURABLE:
         return

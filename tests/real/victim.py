@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from fusee import Engine, EngineStopped
+from fusee import Engine, EngineStopped, StorageFull
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.embed.assembly import Assembly, abandon, assemble_directory, assemble_on
 from fusee.embed.programs import Registry
@@ -28,7 +28,7 @@ from tests.real.outside import Line
 from tests.support.devices import open_device
 from tests.support.shop import Shop
 
-FINISHED, STOPPED, REFUSED = 0, 71, 72
+FINISHED, STOPPED, REFUSED, TURNED_AWAY = 0, 71, 72, 73
 LIFE_S = 300.0
 """A life takes a second or is killed; this ends one that hangs, with its stacks."""
 TINY = (32 * 1024, 32 * 1024)
@@ -183,6 +183,8 @@ class Victim:
         except EngineStopped as stop:
             self.line.say(stopped=type(stop).__name__, text=str(stop))
             return STOPPED
+        except StorageFull:
+            return TURNED_AWAY
         self.line.say(finished=True)
         return FINISHED
 
