@@ -96,6 +96,16 @@ def test_writes_that_go_on_after_an_error_are_seen_in_a_trace(tmp_path):
     assert len(trace.writes_after()) == 1
 
 
+def test_a_call_is_known_by_its_file_though_another_thread_spoke_in_its_middle(tmp_path):
+    (tmp_path / "trace").write_text(
+        '7 pwrite64(9</d/segment-000000000001>, ""..., 4096, 8192 <unfinished ...>\n'
+        "8 fsync(5</d>) = 0\n"
+        "7 <... pwrite64 resumed>) = 4096 (INJECTED)\n"
+    )
+
+    assert Trace(tmp_path / "trace").hit_a_frame()
+
+
 def test_a_spread_has_both_ends():
     assert spread(3, 5) == [1, 2, 3]
     assert spread(101, 3) == [1, 51, 101]

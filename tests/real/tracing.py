@@ -28,6 +28,7 @@ FAULTS = {
 `unflushed` report success: of a write of one block, and of a call that returns nothing."""
 
 _SEGMENT = re.compile(r"\d+<[^>]*/(segment-\d+)>.*?, (\d+)(?:, RWF_DSYNC)?\) *=")
+_UNFINISHED = " <unfinished ...>"
 _WRITES = ("pwritev2(", "pwrite64(")
 _LOG_FILE = re.compile(r"\d+<[^>]*/(?:segment-\d+|superblock)>")
 
@@ -52,7 +53,7 @@ class Trace:
     """What strace wrote: one line a call, those injected marked."""
 
     def __init__(self, file: Path) -> None:
-        self.lines = file.read_text(errors="replace").splitlines() if file.exists() else []
+        self.lines = _whole_calls(file.read_text(errors="replace") if file.exists() else "")
         self._at = next((n for n, line in enumerate(self.lines) if "(INJECTED)" in line), -1)
 
     @property
@@ -100,6 +101,23 @@ class Trace:
         for (_, call), count in of_thread.items():
             largest[call] = max(largest[call], count)
         return largest
+
+
+def _whole_calls(text: str) -> list[str]:
+    """Return a line a call, where it began: strace cuts one in two if another thread speaks."""
+    lines: list[str] = []
+    begun: dict[str, int] = {}
+    for line in text.splitlines():
+        thread = line.partition(" ")[0]
+        _, resumed, rest = line.partition(" resumed>")
+        if resumed and thread in begun:
+            at = begun.pop(thread)
+            lines[at] = lines[at].removesuffix(_UNFINISHED) + rest
+            continue
+        if line.endswith(_UNFINISHED):
+            begun[thread] = len(lines)
+        lines.append(line)
+    return lines
 
 
 def _frame(line: str) -> tuple[str, int] | None:
