@@ -33,7 +33,7 @@ from fusee.base.limits import (
     SEGMENT_SIZE,
     SEGMENT_SIZE_FIRST,
 )
-from fusee.log.tags import BLOCK_TAGS, BLOCK_UNITS, MIX, mix, tag_base
+from fusee.log.tags import tag_base, tag_units
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -211,13 +211,9 @@ def fill(header: SegmentHeader) -> Iterator[bytes]:
     here is newer than the unit it overwrites.
     """
     base = tag_base(header.first_seq - 1, header.file_key)
-    pack = BLOCK_TAGS.pack_into
     for start in range(0, header.size_bytes, _CHUNK_BYTES):
         chunk = bytearray(min(_CHUNK_BYTES, header.size_bytes - start))
-        first_unit = start // BLOCK_SIZE * BLOCK_UNITS
-        for index in range(len(chunk) // BLOCK_SIZE):
-            tag = base ^ mix(first_unit + index * BLOCK_UNITS)
-            pack(chunk, index * BLOCK_SIZE, *[tag ^ m for m in MIX])
+        tag_units(chunk, start, base)
         if start == 0:
             chunk[:DATA_START] = encode_header(header)
         yield bytes(chunk)

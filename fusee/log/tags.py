@@ -21,7 +21,7 @@ constants, not eight hashes.
 
 from __future__ import annotations
 
-from struct import Struct
+from struct import Struct, pack
 from typing import Final
 
 from fusee.base.limits import BLOCK_SIZE, SEGMENT_SIZE, UNIT_SIZE
@@ -43,7 +43,6 @@ LAST_MARK: Final = 1 << 24 | 0x3C5A_A5
 """XORed into the tag of a frame's last unit: the bit itself, and its part of the check."""
 
 BLOCK: Final = Struct("<" + f"{UNIT_CONTENT}sQ" * BLOCK_UNITS)
-BLOCK_TAGS: Final = Struct("<" + f"{UNIT_CONTENT}xQ" * BLOCK_UNITS)
 UNIT_TAG: Final = Struct("<Q")
 
 assert UNIT_CONTENT == 504
@@ -64,6 +63,20 @@ def tag_base(local_seq: int, file_key: int) -> int:
     """Return the part of a frame's tags that does not depend on the unit."""
     seq = local_seq & SEQ_MASK
     return seq << 25 | ((seq ^ file_key) * _MULTIPLIER & _U64) >> 40
+
+
+def tag_units(units: bytearray, offset: int, base: int) -> None:
+    """Tag all units of what will lie at an offset of its file; none is a first or a last one.
+
+    All tags are worked out as one integer, 64 bits each: who fills a segment holds the GIL that
+    the engine needs.
+    """
+    first, count = offset // UNIT_SIZE, len(units) // UNIT_SIZE
+    numbers = int.from_bytes(pack(f"<{count}Q", *range(first, first + count)), "little")
+    bases = int.from_bytes(UNIT_TAG.pack(base) * count, "little")
+    tags = (bases ^ mix(numbers)).to_bytes(count * TAG_SIZE, "little")
+    places = slice(UNIT_CONTENT // TAG_SIZE, None, UNIT_SIZE // TAG_SIZE)
+    memoryview(units).cast("Q")[places] = memoryview(tags).cast("Q")
 
 
 def is_older(seq: int, than: int) -> bool:
