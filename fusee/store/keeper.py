@@ -31,6 +31,7 @@ from fusee.base.limits import (
 from fusee.engine.fold import no_pause
 from fusee.log.batch import BatchKind
 from fusee.sdk.logs import logger
+from fusee.store.pace import PACE_S, Lag
 
 if TYPE_CHECKING:
     import asyncio
@@ -44,8 +45,6 @@ if TYPE_CHECKING:
     from fusee.store.reader import Reader
 
 LOGGER = logger("fusee")
-PACE_S = 0.25
-"""At 50 ms a busy engine with 200 runs pays 10 µs a step for its store."""
 RETRY_S = 1.0
 SAVEPOINT_BYTES = 32 * MIB
 SAVEPOINT_S = 10.0
@@ -74,30 +73,6 @@ class _Done(NamedTuple):
     is_savepoint: bool
     is_mark: bool
     error: BaseException | None
-
-
-class _Lag:
-    """How long a store has lacked what it lacks, at most twice as long as that is true.
-
-    It may lack something at every moment and yet keep up, so one batch after the other is watched.
-    """
-
-    __slots__ = ("_watched_ns", "_watched_op", "level_ns")
-
-    def __init__(self, applied_op: int, now_ns: int) -> None:
-        self.level_ns = self._watched_ns = now_ns
-        """The store has whatever was fed before this moment."""
-        self._watched_op = applied_op
-
-    def begin(self, now_ns: int) -> None:
-        """The store lacks nothing, and is about to be fed."""
-        self.level_ns = now_ns
-
-    def applied(self, applied_op: int, fed_op: int, now_ns: int) -> None:
-        """The store has more than before."""
-        if applied_op >= self._watched_op:
-            self.level_ns = max(self.level_ns, self._watched_ns)
-            self._watched_op, self._watched_ns = fed_op, now_ns
 
 
 class Keeper:
@@ -150,7 +125,7 @@ class Keeper:
         """How much was fed, and how much up to the last mark."""
         self._applied_bytes = self._saved_bytes = 0
         self._saved_ns = self._monotonic_ns()
-        self._lag = _Lag(applied_op, self._saved_ns)
+        self._lag = Lag(applied_op, self._saved_ns)
         self._working: Aside | None = None
         self._done: _Done | None = None
         self._timer: asyncio.TimerHandle | None = None

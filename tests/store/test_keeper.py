@@ -9,8 +9,9 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.keeper import MARK_S, PACE_S, SAVEPOINT_S, Keeper
+from fusee.store.keeper import MARK_S, SAVEPOINT_S, Keeper
 from fusee.store.opening import open_database
+from fusee.store.pace import PACE_S
 from fusee.store.reader import Reader
 from fusee.testing.host_loop import HostLoop
 from fusee.testing.scheduler import Scheduler
