@@ -48,6 +48,8 @@ class Database:
     def __init__(self, connection: sqlite3.Connection, state: StoreState, file_op: int = 0) -> None:
         self.state = state
         """As of the last transaction."""
+        self.changed_rows = 0
+        """How many rows of runs it wrote."""
         self.connection = connection
         self.pause = no_pause
         """Called now and then while batches are applied; see `engine.fold.paced`."""
@@ -96,6 +98,7 @@ class Database:
 
     def _take(self, batches: Iterable[Batch]) -> StoreState:
         """Write what batches do to the rows, and return the state behind the last."""
+        self.changed_rows = 0
         fold = Fold(self.state, self.pause)
         for batch in batches:
             fold.add(batch)
@@ -117,6 +120,7 @@ class Database:
         changes = fold.finish(rows)
         write_runs(self.connection, changes, self.pause)
         self._remember(changes)
+        self.changed_rows += len(changes)
         return self._delete(fold.state, fold.deleted)
 
     def _delete_old(self, state: StoreState) -> StoreState:

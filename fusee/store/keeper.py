@@ -1,4 +1,4 @@
-"""Keeps a run store up to date: committed batches in, a transaction each 250 ms beside the loop.
+"""Keeps a run store up to date: committed batches in, transactions at a pace beside the loop.
 
     feed ──> queue ── begin ──> (aside) Database.apply ── wake ──> receive ── begin ──> ...
 
@@ -31,7 +31,7 @@ from fusee.base.limits import (
 from fusee.engine.fold import no_pause
 from fusee.log.batch import BatchKind
 from fusee.sdk.logs import logger
-from fusee.store.pace import PACE_S, Lag
+from fusee.store.pace import Lag, pace_s
 
 if TYPE_CHECKING:
     import asyncio
@@ -224,7 +224,7 @@ class Keeper:
             delay_s = RETRY_S
         elif self._fed_op > self._taken_op:
             is_urgent = self._waiting or self._queue_bytes >= STORE_TRANSACTION_BYTES
-            delay_s = 0.0 if is_urgent else PACE_S
+            delay_s = 0.0 if is_urgent else pace_s(self._database.changed_rows)
         elif self._mark_by_ns is not None:
             delay_s = max(0.0, (self._mark_by_ns - self._monotonic_ns()) / 1e9)
         elif self._taken_op > self._saved_op:

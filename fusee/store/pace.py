@@ -4,6 +4,15 @@ from __future__ import annotations
 
 PACE_S = 0.25
 """At 50 ms a busy engine with 200 runs pays 10 µs a step for its store."""
+PACE_S_MAX = 1.5
+"""What has ended or parked stays in memory so long, and a crash has so much to read again."""
+ROW_PACE_S = 0.001
+"""Twenty to fifty times as long as it takes to write a row."""
+
+
+def pace_s(changed_rows: int) -> float:
+    """Return how long batches gather after a transaction that changed so many rows (RS-26)."""
+    return min(max(PACE_S, changed_rows * ROW_PACE_S), PACE_S_MAX)
 
 
 class Lag:

@@ -11,7 +11,7 @@ from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
 from fusee.store.keeper import MARK_S, SAVEPOINT_S, Keeper
 from fusee.store.opening import open_database
-from fusee.store.pace import PACE_S
+from fusee.store.pace import PACE_S, PACE_S_MAX
 from fusee.store.reader import Reader
 from fusee.testing.host_loop import HostLoop
 from fusee.testing.scheduler import Scheduler
@@ -113,6 +113,24 @@ def test_what_is_fed_is_applied_after_a_moment_in_one_transaction() -> None:
     assert kept.keeper.index.applied_op == kept.keeper.fed_op == 2
     assert kept.keeper.index.find("b") is not None
     assert kept.keeper.bytes_behind == 0
+
+
+@pytest.mark.parametrize(("runs", "wait_s"), [(10, PACE_S), (700, 0.7), (2_000, PACE_S_MAX)])
+def test_the_more_rows_were_written_the_longer_the_next_batches_gather(
+    runs: int, wait_s: float
+) -> None:
+    """RS-26."""
+    kept = Kept()
+    for number in range(runs):
+        kept.feed_run(f"run-{number}")
+    kept.run_for(2 * PACE_S)
+
+    for name, gathered_s in (("after many", wait_s), ("after one", PACE_S)):
+        kept.feed_run(name)
+        kept.run_for(0.9 * gathered_s)
+        assert kept.keeper.index.find(name) is None
+        kept.run_for(0.2 * gathered_s)
+        assert kept.keeper.index.find(name) is not None
 
 
 def test_who_waits_for_a_batch_does_not_wait_for_the_pace() -> None:
