@@ -1,6 +1,6 @@
 """The reading side of a run store: looks up what memory does not hold.
 
-Each call is one statement with one answer, for each row that SQLite hands over gives the GIL away.
+Each statement has one row for an answer, since each row that SQLite hands over gives the GIL away.
 Has a connection of its own, so that a look-up waits for no transaction. What it returns may be
 newer than `applied_op` says, never older. Each row is checked before it is believed (RS-7).
 """
