@@ -66,13 +66,6 @@ class Scheduler:
         """Let time pass within an event: whoever runs now blocks the world for so long."""
         self.now_us += time_us
 
-    def next_due_us(self) -> int | None:
-        """Return when the next event is due, None when nothing will ever happen again."""
-        heap = self._heap
-        while heap and heap[0][3].happen is None:
-            heappop(heap)
-        return heap[0][0] if heap else None
-
     def run_next(self) -> bool:
         """Go to the next event and run it; False when there is none."""
         if self._interrupt is not None:

@@ -28,5 +28,5 @@ def test_a_dead_loop_asks_the_world_for_nothing_however_its_coroutines_unwind():
     loop.discard()
 
     assert unwound == ["clings"]
-    assert scheduler.next_due_us() is None
+    assert not scheduler.run_next()
     assert errors == []
