@@ -110,7 +110,7 @@ class ReplicaStore:
         """Any thread: the store stands at a mark. Return what the node is to be told."""
         checkpoint = checkpoint_at(state)
         self.shelf.come_to_mark(checkpoint, self._op)
-        return self._replaced, checkpoint
+        return self._op, checkpoint
 
     # ------------------------------------------------------------ another one
 

@@ -241,11 +241,11 @@ class NodeThread:
         """Have the log marked with a time, once this node leads."""
         self._wake(lambda: self.node.mark(now_us))
 
-    def made(self, replaced: int, checkpoint: Checkpoint) -> None:
+    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
         """Any thread: the run store has come to a mark; see `StoreLine.made`."""
         store = self.node.store
         assert store is not None, "there is a run store"
-        self._wake(lambda: store.made(replaced, checkpoint))
+        self._wake(lambda: store.made(store_op, checkpoint))
 
     def lack_store(self, store_op: int) -> None:
         """The run store in force is damaged or gone: take another replica's (C-17)."""

@@ -100,17 +100,12 @@ class StoreLine:
         self._on_failure = on_failure
         self._asked: set[StoreDuty] = set()
         """What others ask for: again and again while it is being answered."""
-        self._replaced = 0
-        """How often another store has taken the place of the one in force."""
         self._used_op: int | None = None
-        """Which one did so last."""
+        """Which store has last taken the place of the one in force; each is of a later op."""
 
-    def made(self, replaced: int, checkpoint: Checkpoint) -> None:
-        """The store has come to a mark, unless it has been replaced since.
-
-        `replaced` is how often the engine has gone on with another one.
-        """
-        if replaced == self._replaced:
+    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
+        """A store has come to a mark, unless another one has taken its place since."""
+        if self._used_op in (None, store_op):
             self._on_outcome(Made(checkpoint))
 
     def ruined(self, store_op: int) -> None:
@@ -126,7 +121,6 @@ class StoreLine:
             if isinstance(duty, ReadManifest | ReadChunk):
                 self._asked.add(duty)
             if isinstance(duty, Use):
-                self._replaced += 1
                 self._used_op = duty.checkpoint.op
             self._run(partial(self._work, duty))
 

@@ -137,7 +137,7 @@ def test_a_mark_is_ordered_once_and_carries_nothing(group):
     assert primary.seat.committed == 2
 
 
-def test_damage_of_a_store_that_has_been_replaced_is_not_held_against_the_next_one():
+def test_what_befalls_a_store_that_has_been_replaced_is_not_said_of_the_next_one():
     heard, waiting = [], []
     line = StoreLine(
         Shelf(MemberStore()), waiting.append, waiting.append, heard.append, heard.append
@@ -145,6 +145,8 @@ def test_damage_of_a_store_that_has_been_replaced_is_not_held_against_the_next_o
     line.carry_out([Use(Checkpoint(7))])
 
     line.ruined(0)
+    line.made(0, Checkpoint(8))
     line.ruined(7)
+    line.made(7, Checkpoint(9))
 
-    assert heard == [Ruined(7)]
+    assert heard == [Ruined(7), Made(Checkpoint(9))]
