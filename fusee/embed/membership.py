@@ -89,6 +89,7 @@ async def assemble_member(
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
         store = ReplicaStore(StoreFiles(path), superblock, wake)
         thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)
+        store.on_ruined = thread.lack_store
         await open_node(thread, me, cluster)
         assembly = take_seat(thread, space, clock, store, cluster.me)
     except BaseException as error:
@@ -125,7 +126,6 @@ def take_seat(
 
     Raises `DirectoryRefused`.
     """
-    store.on_ruined = thread.lack_store
     stored = store.open()
     seat = Seat(thread, thread.news, clock)
     fold = stored.recovery

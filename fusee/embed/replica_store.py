@@ -48,7 +48,7 @@ class ReplicaStore:
         self._base_op = max(superblock.base.op, superblock.store_op)
         self._is_alone = len(superblock.members) <= 1
         self.on_ruined: Callable[[int], None] = _nobody_lacks
-        """Is told, once, that the store in force has to be another replica's (C-17)."""
+        """Is told, once, that a store has to be another one (C-17). Set before the node begins."""
         self._ruined_op: int | None = None
         self._checkpoint = superblock.checkpoint
         self._op = superblock.store_op
@@ -75,7 +75,7 @@ class ReplicaStore:
         # One that is built anew needs the log before the checkpoint, which nobody mends (H-5).
         is_anew = not self._replaced and database.state.applied_op < self._checkpoint.op
         if not is_whole or (is_anew and not self._is_alone):
-            self._ruin()
+            self._ruin(self._op)
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is founded on a log without its beginning needs this one to begin.
             self.shelf.stand_at(self._checkpoint, self._op)
@@ -85,18 +85,18 @@ class ReplicaStore:
         """Any thread: damage was met in a store that is in use. Others have it whole, and now."""
         place.condemn()
         if not (self._is_alone or self.has_new):
-            self._ruin()
+            self._ruin(self._op)
 
     def _distrusted(self) -> None:
         """Any thread: the store that the node has is wrong; the engine may not have it yet."""
         store_op = self._installed_ops[-1] if self._installed_ops else self._op
         self._stores.place(store_op).condemn()
-        self._wake(lambda: self.on_ruined(store_op))
+        self._ruin(store_op)
 
-    def _ruin(self) -> None:
-        if self._ruined_op != self._op:
-            self._ruined_op = self._op
-            self.on_ruined(self._op)
+    def _ruin(self, store_op: int) -> None:
+        if self._ruined_op != store_op:
+            self._ruined_op = store_op
+            self.on_ruined(store_op)
 
     def is_going(self) -> bool:
         """Return whether another replica's store is to take the place of the engine's, or has."""

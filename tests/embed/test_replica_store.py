@@ -12,7 +12,7 @@ from fusee.embed.finding import Finding
 from fusee.embed.replica_store import ReplicaStore
 from fusee.engine.listing import Wanted
 from fusee.io.surroundings import run_here
-from fusee.log.superblock import LogBase, Member, Superblock
+from fusee.log.superblock import Checkpoint, LogBase, Member, Superblock
 from fusee.store.export import checkpoint_at
 from fusee.store.opening import open_database
 from fusee.store.places import file_of
@@ -75,11 +75,7 @@ def test_damage_that_is_met_is_told_once_and_leaves_with_its_store(tmp_path: Pat
     files, log = StoreFiles(tmp_path), RunLog()
     taken = built(files, log)
     files.place(taken).connect().execute("UPDATE runs SET status = 2")
-    members = tuple(Member(slot, "", "", bytes([slot]) * 16) for slot in range(3))
-    superblock = replace(SUPERBLOCK, members=members, store_op=taken)
-    ruined: list[int] = []
-    store = ReplicaStore(files, superblock, now)
-    store.on_ruined = ruined.append
+    store, ruined = of_three(files, taken)
     stored = store.open()
 
     for _ in range(2):
@@ -93,6 +89,27 @@ def test_damage_that_is_met_is_told_once_and_leaves_with_its_store(tmp_path: Pat
     store.exchange().close()
     assert ruined == [taken]
     assert {path.name for path in tmp_path.iterdir()} == {file_of(another)}
+
+
+def of_three(files: StoreFiles, store_op: int) -> tuple[ReplicaStore, list[int]]:
+    """Return the store of a replica that has others, and which stores it says are ruined."""
+    members = tuple(Member(slot, "", "", bytes([slot]) * 16) for slot in range(3))
+    ruined: list[int] = []
+    store = ReplicaStore(files, replace(SUPERBLOCK, members=members, store_op=store_op), now)
+    store.on_ruined = ruined.append
+    return store, ruined
+
+
+def test_a_store_that_is_outvoted_is_going_as_a_damaged_one_is(tmp_path: Path) -> None:
+    store, ruined = of_three(StoreFiles(tmp_path), 0)
+    stored = store.open()
+
+    store.shelf.distrust(Checkpoint())
+    assert store.is_going()
+    stored.index.note(RunStoreDamaged("and it is damaged"))
+
+    assert ruined == [0]
+    stored.close()
 
 
 class AllApplied:
@@ -110,10 +127,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     database.apply(log.batches, is_savepoint=True)
     database.close()
     garble_index(tmp_path, "runs_by_workflow")
-    members = tuple(Member(slot, "", "", bytes([slot]) * 16) for slot in range(3))
-    ruined: list[int] = []
-    store = ReplicaStore(files, replace(SUPERBLOCK, members=members), now)
-    store.on_ruined = ruined.append
+    store, ruined = of_three(files, 0)
     stored = store.open()
     core = core_of(Seat(Group(), 0))
     finding = Finding(core, AllApplied(), stored, lambda: None, run_here, now)
