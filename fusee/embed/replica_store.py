@@ -38,6 +38,7 @@ class ReplicaStore:
         self.shelf = Shelf(stores)
         self.shelf.on_installed = self._installed
         self.shelf.on_distrusted = self._distrusted
+        self.shelf.on_damaged = self._damaged_snapshot
         self.shelf.want_mark = lambda: wake(self._tell)
         self.on_new: Callable[[], object] = _nobody
         """Is told that there is another store, or that a mark is wanted."""
@@ -86,6 +87,11 @@ class ReplicaStore:
         place.condemn()
         if not (self._is_alone or self.has_new):
             self._ruin(self._op)
+
+    def _damaged_snapshot(self, store_op: int) -> None:
+        """Any thread: the same in what was to be given to others, which may outlive its store."""
+        if store_op == self._op:
+            self._damaged(self._stores.place(store_op))
 
     def _distrusted(self) -> None:
         """Any thread: the store that the node has is wrong; the engine may not have it yet."""

@@ -13,7 +13,7 @@ import sqlite3
 from collections import deque
 from contextlib import closing
 from threading import Event, Lock
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from fusee.base.checksum import NO_HASH, hash128
 from fusee.base.errors import EngineStopped, RunStoreDamaged
@@ -21,6 +21,7 @@ from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.log.superblock import Checkpoint
 from fusee.sdk.logs import logger
 from fusee.store.export import Builder, content_id, read_chunks
+from fusee.store.rows import is_damage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -39,6 +40,14 @@ def _nobody(*_: object) -> None:
     """Nobody listens."""
 
 
+class _Snapshot(NamedTuple):
+    """One of the stores, as it was at a checkpoint."""
+
+    checkpoint: Checkpoint
+    store_op: int
+    connection: sqlite3.Connection
+
+
 class Shelf:
     """Implements `node.store_line.Checkpoints`: one call after the other, on any thread.
 
@@ -54,6 +63,8 @@ class Shelf:
         """Is told that another store is in force, and of which op."""
         self.on_distrusted: Callable[[], object] = _nobody
         """Is told that the store in force is wrong."""
+        self.on_damaged: Callable[[int], object] = _nobody
+        """Is told in which store damage was met (RS-13)."""
         self._stores = stores
         self._room_look_s = room_look_s
         self._is_short = False
@@ -66,7 +77,7 @@ class Shelf:
         """Whether somebody has asked for anything since the last mark."""
         self._is_cutting = False
         """A snapshot is being cut into chunks; the log may be marked more than once meanwhile."""
-        self._snapshots: deque[tuple[Checkpoint, sqlite3.Connection]] = deque()
+        self._snapshots: deque[_Snapshot] = deque()
         self._given = Checkpoint()
         self._hashes: tuple[bytes, ...] = ()
         """Of the chunks of the one that can be given."""
@@ -89,7 +100,7 @@ class Shelf:
     def stand_at(self, checkpoint: Checkpoint, store_op: int) -> None:
         """Be able to give the checkpoint at which the store stands, until the next mark."""
         try:
-            self._snapshots.append((checkpoint, self._stores.snapshot(store_op)))
+            self._snapshots.append(_Snapshot(checkpoint, store_op, self._stores.snapshot(store_op)))
         except (OSError, sqlite3.Error) as error:
             LOGGER.warning("no checkpoint can be given to other replicas now: %s", error)
 
@@ -101,7 +112,7 @@ class Shelf:
 
     def _drop_snapshots(self) -> None:
         while self._snapshots:
-            self._snapshots.popleft()[1].close()
+            self._snapshots.popleft().connection.close()
 
     def _unless_closed(self, items: Iterable[T]) -> Iterator[T]:
         for item in items:
@@ -149,19 +160,19 @@ class Shelf:
             newest = self._snapshots.pop()
             self._drop_snapshots()
             self._is_cutting = True
-        hashes = self._cut(newest[1])
+        hashes = self._cut(newest.connection, newest.store_op)
         with self._lock:
             self._is_cutting = False
             if hashes is None and not (self._snapshots or self._closed.is_set()):
                 # A group that is founded on it has no other one before this is taken.
                 self._snapshots.append(newest)
                 return
-            newest[1].close()
+            newest.connection.close()
             if hashes:
-                self._given, self._hashes = newest[0], hashes
+                self._given, self._hashes = newest.checkpoint, hashes
             self._stores.given.keep(self._hashes)
 
-    def _cut(self, connection: sqlite3.Connection) -> tuple[bytes, ...] | None:
+    def _cut(self, connection: sqlite3.Connection, store_op: int) -> tuple[bytes, ...] | None:
         """Return the hashes of a snapshot's chunks, () if it is damaged, None if not now."""
         put = self._stores.given.put
         try:
@@ -172,8 +183,9 @@ class Shelf:
         except EngineStopped:
             return ()
         except (OSError, sqlite3.Error, RunStoreDamaged) as error:
-            # Others may have it; this replica lacks nothing.
             LOGGER.warning("a checkpoint could not be made for another replica: %s", error)
+            if is_damage(error):
+                self.on_damaged(store_op)
             return ()
 
     def read_chunk(self, checkpoint: Checkpoint, known: bytes) -> bytes | None:

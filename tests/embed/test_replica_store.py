@@ -112,6 +112,28 @@ def test_a_store_that_is_outvoted_is_going_as_a_damaged_one_is(tmp_path: Path) -
     stored.close()
 
 
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_damage_that_is_met_for_another_replica_ruins_that_store_and_no_later_one(
+    tmp_path: Path, is_replaced: bool
+) -> None:
+    files, log = StoreFiles(tmp_path), RunLog()
+    taken = built(files, log)
+    store, ruined = of_three(files, taken)
+    stored = store.open()
+    stored.database.connection.execute("UPDATE runs SET status = 2")
+    assert store.shelf.export_chunks(Checkpoint()) is None
+    _, checkpoint = store.come_to_mark(stored.database.state)
+    stored.close()
+    if is_replaced:
+        store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
+        store.exchange().close()
+
+    assert store.shelf.export_chunks(checkpoint) is None
+
+    assert ruined == ([] if is_replaced else [taken])
+    assert len(list(tmp_path.glob("*-damaged"))) == len(ruined)
+
+
 class AllApplied:
     def when_applied(self, op: int, then: Callable[[BaseException | None], object]) -> None:
         then(None)
