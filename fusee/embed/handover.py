@@ -3,7 +3,7 @@
     nothing new begins ─> functions end, or are cut off ─> all is committed ─> another one leads
 
 All runs of the group wait meanwhile, hence the grace. Calls wait as well, and go to the next
-primary. Rules HO-1 to HO-4, docs/internals/runtime.md.
+primary. Rules HO-1 to HO-5, docs/internals/runtime.md.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class Handover:
         return self._clock.monotonic_ns() < self._log.may_act_until_ns < FOREVER_NS
 
     def stop(self) -> None:
-        """The engine has ended."""
+        """Give up what is under way."""
         if self._going is not None:
             self._going.cancel()
 
@@ -109,9 +109,10 @@ class Handover:
         Whoever gives functions the least time is heard: it may be a process that has to end.
         """
         until_s = self._loop.time() + grace_s
-        if self._going is None or self._going.done():
+        if self._going is None or self._going.done() or not self._roles.is_leaving:
+            self.stop()  # That of an earlier reign may still wait for a function (HO-5).
             self._begun = self._loop.create_future()
-            self._until_s = until_s
+            self._until_s, self._grace = until_s, None
             self._roles.leave()
             self._going = self._loop.create_task(self._hand_over(slot, grace_s))
         elif until_s < self._until_s:

@@ -31,14 +31,15 @@ OnAsked = Callable[[int, float, Tell], None]
 
 
 class HandoverLine:
-    """Between one node and its engine. One handover is under way at a time."""
+    """Between one node and its engine. One handover of a view is under way at a time."""
 
     def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake) -> None:
         self._node = node
         self._wake_engine = wake_engine
         self._wake_node = wake_node
         self._on_asked: OnAsked = _nothing_runs
-        self._going: asyncio.Task[Begun] | None = None
+        self._going: dict[int, asyncio.Task[Begun]] = {}
+        """By the view that each is to end; one may outlast that by its grace (HO-5)."""
 
     def listen(self, on_asked: OnAsked) -> None:
         """Say who is asked, on the engine's thread."""
@@ -48,14 +49,13 @@ class HandoverLine:
 
     async def begin(self, slot: int, grace_s: float) -> Begun:
         """Hand over, or join the handover that is under way; return once it has begun."""
-        if self._going is None or self._going.done():
-            self._going = asyncio.create_task(self._hand_over(slot, grace_s))
+        going = self._going.get(self._node.replica.state.view) or self._start(slot, grace_s)
         # An operator who hangs up does not end what has begun.
-        return await asyncio.shield(self._going)
+        return await asyncio.shield(going)
 
     def look(self) -> None:
         """Hand over where another replica is fitter to lead (GN-10); for every tick."""
-        if self._going is not None and not self._going.done():
+        if self._node.replica.state.view in self._going:
             return
         slot = self._node.passing.fitter()
         if slot is not None:
@@ -64,17 +64,21 @@ class HandoverLine:
                 self._node.passing.burden,
                 self._node.replica.state.table.members[slot].name,
             )
-            self._going = asyncio.create_task(self._hand_over(slot, HANDOVER_GRACE_S))
+            self._start(slot, HANDOVER_GRACE_S)
 
     async def close(self) -> None:
         """The node ends."""
-        if self._going is not None:
-            self._going.cancel()
-            await asyncio.wait((self._going,))
+        for going in list(self._going.values()):
+            going.cancel()
+            await asyncio.wait((going,))
 
-    async def _hand_over(self, slot: int, grace_s: float) -> Begun:
-        state = self._node.replica.state
-        view = state.view
+    def _start(self, slot: int, grace_s: float) -> asyncio.Task[Begun]:
+        view = self._node.replica.state.view
+        going = self._going[view] = asyncio.create_task(self._hand_over(view, slot, grace_s))
+        going.add_done_callback(lambda _: self._going.pop(view))
+        return going
+
+    async def _hand_over(self, view: int, slot: int, grace_s: float) -> Begun:
         told: asyncio.Future[tuple[CutOff, ...]] = asyncio.get_running_loop().create_future()
 
         def tell(cut_off: tuple[CutOff, ...]) -> None:
@@ -82,7 +86,7 @@ class HandoverLine:
 
         self._wake_engine(partial(self._on_asked, slot, grace_s, tell))
         await asyncio.wait((told,), timeout=grace_s + HANDOVER_SETTLE_S)
-        if state.view == view:
+        if self._node.replica.state.view == view:
             self._node.hand_over(slot)
         if told.done():
             return Begun(told.result())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 
@@ -161,3 +161,33 @@ async def test_a_primary_that_closes_alone_leaves_its_runs_as_they_are(has_quoru
 
         assert group.primary is one
         assert one.engine.life.core.table.find(f"f{has_quorum}", 1).is_open
+
+
+@in_loop
+async def test_a_handover_does_not_join_that_of_an_earlier_reign():
+    called, let_go = asyncio.Event(), asyncio.Event()
+
+    async def clings() -> None:
+        called.set()
+        while not let_go.is_set():
+            with suppress(asyncio.CancelledError):
+                await let_go.wait()
+
+    @fusee.workflow
+    async def clinging(ctx: Context) -> None:
+        await ctx.step(clings)
+
+    async with pair(clinging) as (group, one, two):
+        await one.engine.start(clinging, "h")
+        await called.wait()
+        earlier = ask(one, two, grace_s=3600)
+        await group.settle()
+        group.elect(one)
+        await group.settle()
+
+        later = ask(one, two, grace_s=3600)
+        let_go.set()
+
+        assert await earlier == await later == ()
+        await group.settle()
+        assert group.primary is two
