@@ -10,13 +10,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from fusee.base.errors import (
-    EngineStopped,
-    FuseeError,
-    NotPrimary,
-    Overloaded,
-    RunStoreDamaged,
-)
+from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded, RunStoreDamaged
 from fusee.base.ids import Ticket
 from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
@@ -99,6 +93,8 @@ class Client:
         """
         if self._confirm is None:
             return
+        if self.core.gate.shut:  # Who is between two waits was not told why (CA-10).
+            self._check_usable()
         future: asyncio.Future[bool] = self._loop.create_future()
 
         def take(has_led: bool) -> None:
