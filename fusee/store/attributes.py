@@ -57,12 +57,17 @@ def write_attributes(connection: sqlite3.Connection, changes: Sequence[Change]) 
         rows = _encode_json([(row.number, row.search) for row in some_runs]).decode()
         connection.execute(_UPDATE, (rows,))
         connection.execute(_DELETE, (rows,))
-    found = [value for row in (*new, *changed) for value in _values(row)]
+    for rows, values in bound_rows((*new, *changed)):
+        connection.execute(f"INSERT INTO attributes {rows}", values)
+
+
+def bound_rows(runs: Sequence[RunRow]) -> Iterator[tuple[str, list[object]]]:
+    """Yield the rows that runs have in the table, some at a time: as SQL, and its parameters."""
+    found = [value for row in runs for value in _values(row)]
     for first in range(0, len(found), ROWS_AT_ONCE_MAX):
         some = found[first : first + ROWS_AT_ONCE_MAX]
         places = ", ".join(["(?, ?, ?, ?)"] * len(some))
-        flat = [value for row in some for value in row]
-        connection.execute(f"INSERT INTO attributes VALUES {places}", flat)
+        yield f"VALUES {places}", [value for row in some for value in row]
 
 
 def _values(row: RunRow) -> Iterator[tuple[int, str, int, object]]:

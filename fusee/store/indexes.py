@@ -9,9 +9,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
+from fusee.store.attributes import bound_rows
 
 if TYPE_CHECKING:
     import sqlite3
+    from collections.abc import Sequence
+
+    from fusee.engine.fold import RunRow
 
 _OF_ID = "id = run.id AND ordinal = run.ordinal AND request = run.request"
 INDEXES = {
@@ -38,6 +42,12 @@ _LOST = (
     "SELECT id, ordinal FROM runs AS run NOT INDEXED"
     f" WHERE number > ? AND number <= ? AND ({_IS_LOST}) LIMIT 1"
 )
+_HAS_ATTRIBUTE = " AND ".join(
+    f"EXISTS (SELECT 1 FROM attributes INDEXED BY {index}"
+    " WHERE number = column1 AND key = column2 AND kind = column3 AND value = column4)"
+    for index in ("sqlite_autoindex_attributes_1", "attributes_by_value")
+)
+_COUNT_ATTRIBUTES = "SELECT count(*) FROM attributes WHERE number > ? AND number <= ?"
 
 
 def check_indexed(connection: sqlite3.Connection, after: int, last: int) -> None:
@@ -45,3 +55,15 @@ def check_indexed(connection: sqlite3.Connection, after: int, last: int) -> None
     lost = connection.execute(_LOST, (after, last)).fetchone()
     if lost is not None:
         raise RunStoreDamaged(f"an index of the run store has lost run {lost[0]}/{lost[1]}")
+
+
+def check_attributes(connection: sqlite3.Connection, after: int, runs: Sequence[RunRow]) -> None:
+    """Hold the next runs behind a number against `attributes`. Raises `RunStoreDamaged`."""
+    (there,) = connection.execute(_COUNT_ATTRIBUTES, (after, runs[-1].number)).fetchone()
+    wanted = found = 0
+    for rows, values in bound_rows(runs):  # SQLite compares: each row fetched costs the GIL.
+        asked = f"SELECT count(*), sum({_HAS_ATTRIBUTE}) FROM ({rows})"
+        more_wanted, more_found = connection.execute(asked, values).fetchone()
+        wanted, found = wanted + more_wanted, found + more_found
+    if not wanted == found == there:
+        raise RunStoreDamaged("the index of search attributes differs from what the runs have")

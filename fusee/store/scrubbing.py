@@ -15,13 +15,14 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import MIB
 from fusee.engine.fold import paced
 from fusee.sdk.logs import logger
-from fusee.store.indexes import check_indexed
+from fusee.store.indexes import check_attributes, check_indexed
 from fusee.store.rows import PAGE, is_damage, journals_of, read_all_gone
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
+    from fusee.engine.fold import RunRow
 
 LOGGER = logger("fusee")
 LOOK_S: Final = 1.0
@@ -30,7 +31,7 @@ PASS_S: Final = 3600.0
 ROWS: Final = 250
 """So many a look: a million runs in a little over an hour."""
 BYTES_MAX: Final = 1 * MIB
-"""Behind so much of journals a look ends."""
+"""Behind so much of journals and attributes a look ends."""
 
 
 class Scrubbing:
@@ -78,14 +79,17 @@ class Scrubbing:
         """Read the next rows; return whether there are no more."""
         if self._id_hash is None:
             before, size_bytes = self._number, 0
+            runs: list[RunRow] = []
             found = journals_of(self._connection, PAGE, (self._number, ROWS))
             for row, turns in paced(found, self._pause):
                 self._number = row.number
-                size_bytes += len(turns)
+                runs.append(row)
+                size_bytes += len(turns) + len(row.search)
                 if size_bytes >= BYTES_MAX:
                     break
             if self._number > before:
                 check_indexed(self._connection, before, self._number)
+                check_attributes(self._connection, before, runs)
                 return False
             self._id_hash = -1
         gone = read_all_gone(self._connection, self._id_hash, ROWS)

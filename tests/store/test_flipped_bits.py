@@ -15,9 +15,11 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.fold import no_pause
 from fusee.engine.run import records_of
 from fusee.engine.table import RunTable
+from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.indexes import INDEXES
 from fusee.store.opening import open_database
 from fusee.store.reader import Reader
+from fusee.store.rows import is_damage
 from fusee.store.scrubbing import Scrubbing
 from fusee.testing.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -38,6 +40,7 @@ def sound():
     log.start("twice")
     log.work("twice", bytes(2_000))
     log.start("parked")
+    log.describe("parked", {"Tags": Attribute(AttributeKind.LIST, ("a", "b"))})
     log.park("parked", log.now_us + HOUR_US)
     log.mark()
     database = open_database(StoreDisk(), GROUP_ID, base_op=0)
@@ -121,6 +124,26 @@ def test_a_run_that_an_index_has_lost_is_found_by_who_looks_for_damage(tree):
 
     for connection, where in flipped(tree):
         said = answer(connection, waiting)
+        assert said == "damage" or said >= truth or scrubbed(connection), where
+
+
+def tagged(connection):
+    """Return which runs lists find by each tag, and which tags by each run."""
+    by_tag = "SELECT number FROM attributes WHERE key = 'Tags' AND kind = 2 AND value = ?"
+    by_run = "SELECT key, kind, value FROM attributes WHERE number = ?"
+    questions = [*((by_tag, tag) for tag in "abc"), *((by_run, number) for number in range(1, 5))]
+    try:
+        return {(by, row) for asked, by in questions for row in connection.execute(asked, (by,))}
+    except sqlite3.Error as error:
+        return "damage" if is_damage(error) else set()
+
+
+@pytest.mark.parametrize("tree", ["attributes", "attributes_by_value"])
+def test_attributes_that_are_lost_are_found_by_who_looks_for_damage(tree):
+    truth = tagged(sound().connection)
+
+    for connection, where in flipped(tree):
+        said = tagged(connection)
         assert said == "damage" or said >= truth or scrubbed(connection), where
 
 

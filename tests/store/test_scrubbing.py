@@ -8,6 +8,7 @@ import pytest
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.fold import no_pause
+from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.opening import open_database
 from fusee.store.scrubbing import BYTES_MAX, LOOK_S, PASS_S, ROWS, Scrubbing
 from fusee.testing.store_disk import StoreDisk
@@ -17,6 +18,14 @@ if TYPE_CHECKING:
     import sqlite3
 
 HOUR_US = 3_600_000_000
+OF_ALL_KINDS = {
+    "Name": Attribute(AttributeKind.TEXT, "1\0é"),
+    "Tags": Attribute(AttributeKind.LIST, ("a", "b", "a")),
+    "None": Attribute(AttributeKind.LIST, ()),
+    "Total": Attribute(AttributeKind.NUMBER, 0.1),
+    "Paid": Attribute(AttributeKind.BOOL, True),
+    "Due": Attribute(AttributeKind.TIME, 2**53 + 1),
+}
 
 
 class Scrubbed:
@@ -27,12 +36,14 @@ class Scrubbed:
         self.found: list[Exception] = []
         log = RunLog()
         log.start("gone", retention_s=1)
+        log.describe("gone", OF_ALL_KINDS)
         log.close("gone")
         log.now_us += HOUR_US
         for number in range(2 * ROWS):
             log.start(f"{number}")
         for name in ("7", "8"):
             log.work(name, bytes(BYTES_MAX))
+        log.describe("9", OF_ALL_KINDS)
         log.mark()
         database = open_database(StoreDisk(), GROUP_ID, base_op=0)
         database.apply(log.batches)
@@ -58,6 +69,9 @@ class Scrubbed:
         f"UPDATE runs SET head = x'91' WHERE id = '{2 * ROWS - 1}'",
         "DELETE FROM chunks WHERE number = (SELECT number FROM runs WHERE id = '8')",
         "UPDATE gone SET ordinal = 7",
+        "DELETE FROM attributes WHERE value = 'b'",
+        "UPDATE attributes SET value = 0.2 WHERE key = 'Total'",
+        "INSERT INTO attributes VALUES (5, 'Paid', 4, 1)",
     ],
 )
 def test_damage_is_found_wherever_it_is_and_told_once(damage: str) -> None:
