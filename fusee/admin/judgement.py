@@ -27,8 +27,8 @@ from fusee.admin.group_view import (
     Stray,
 )
 from fusee.admin.newcomers import is_to_join, newcomers_of
+from fusee.admin.reasons import reason_of
 from fusee.base.ids import OpNumber
-from fusee.vr.clocks import APART_US_MAX
 from fusee.vr.quorum import quorum_op, quorum_size
 from fusee.wire.operators import Status
 
@@ -91,7 +91,7 @@ def judge(
         else _silent(member, answers, leader, before.get(member.incarnation))
         for member in answers.members
     )
-    reasons = [reason for one in replicas if (reason := _reason(one, leader)) is not None]
+    reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
     if leader is None:
         reasons.insert(0, _why_nobody_leads(answers, claims))
     newest = answers.newest.standing
@@ -316,33 +316,6 @@ def _last_known(
 
 
 # ---------------------------------------------------------------- the verdict
-
-
-def _reason(replica: ReplicaView, leader: Heard | None) -> Reason | None:
-    """Return what is wrong with a member, None for nothing."""
-    name = replica.name
-    if replica.status == Status.BLANK:
-        return Reason(ReasonCode.REPLICA_BLANK, f"{name} has lost its directory", name)
-    if replica.trouble == SET_BACK:
-        text = f"{name} was set back to an older copy of its directory"
-        return Reason(ReasonCode.REPLICA_SET_BACK, text, name)
-    if not replica.is_reachable:
-        return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
-    if replica.status != Status.NORMAL:
-        return Reason(ReasonCode.REPLICA_NOT_NORMAL, f"{name} in status {replica.status}", name)
-    if leader is not None and replica.role is Part.NONE:
-        text = f"{name} in view {replica.view}, which is not that of the primary"
-        return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
-    if "repairing" in replica.flags:
-        return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
-    if "full" in replica.flags:
-        return Reason(ReasonCode.DISK_FULL, f"disk of {name} nearly full", name)
-    apart_ms = replica.clock_ms or 0
-    if abs(apart_ms) * 1000 > APART_US_MAX:
-        way = "ahead" if apart_ms > 0 else "behind"
-        text = f"clock of {name} {abs(apart_ms) / 1000:,.0f} s {way}"
-        return Reason(ReasonCode.CLOCK_APART, text, name)
-    return None
 
 
 def _why_nobody_leads(answers: _Answers, claims: Sequence[Heard]) -> Reason:

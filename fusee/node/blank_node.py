@@ -37,9 +37,8 @@ from fusee.wire.operators import (
     Reserved,
     Standing,
     Status,
-    has_room,
-    is_table,
 )
+from fusee.wire.tables import has_room, is_table
 
 if TYPE_CHECKING:
     from collections.abc import Callable

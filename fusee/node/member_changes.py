@@ -11,7 +11,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from fusee.wire.operators import Grow, No, NoReason, Replaced, is_table
+from fusee.wire.operators import Grow, No, NoReason, Replaced
+from fusee.wire.tables import is_table
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member

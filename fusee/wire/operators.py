@@ -16,16 +16,14 @@ import msgspec
 from fusee.base.checksum import HASH_SIZE
 from fusee.base.limits import (
     HANDOVER_GRACE_S,
-    MEMBER_ADDRESS_BYTES_MAX,
-    MEMBER_NAME_BYTES_MAX,
     MEMBERS_MAX,
     SHARD_COUNT,
 )
 from fusee.log.superblock import BatchId, Member
-from fusee.vr.quorum import GROUP_SIZES
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, FrameFault
 from fusee.wire.hello import Identity, Number, Slot, Text
+from fusee.wire.tables import is_table
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -354,35 +352,6 @@ class NoReason(StrEnum):
 
 
 Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun | No
-
-
-def is_table(members: tuple[Member, ...]) -> bool:
-    """Whether this can be a table of members: one for each slot, and no two alike."""
-    return (
-        len(members) in GROUP_SIZES
-        and [member.slot for member in members] == list(range(len(members)))
-        and _differ(members)
-    )
-
-
-def has_room(members: tuple[Member, ...], new: Member) -> bool:
-    """Whether a table may have this row in its slot, or behind the others."""
-    others = [member for member in members if member.slot != new.slot]
-    return is_table(members) and _differ((*others, new))
-
-
-def _differ(members: tuple[Member, ...]) -> bool:
-    names, addresses, incarnations = (
-        {member.name for member in members},
-        {member.address for member in members},
-        {member.incarnation for member in members},
-    )
-    return (
-        len(names) == len(addresses) == len(incarnations) == len(members)
-        and all(0 < len(name.encode()) <= MEMBER_NAME_BYTES_MAX for name in names)
-        and all(0 < len(address.encode()) <= MEMBER_ADDRESS_BYTES_MAX for address in addresses)
-        and all(len(incarnation) == HASH_SIZE for incarnation in incarnations)
-    )
 
 
 encode: Callable[[Question | Answer], bytes] = msgspec.msgpack.Encoder().encode

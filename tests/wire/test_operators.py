@@ -40,9 +40,9 @@ from fusee.wire.operators import (
     decode_answer,
     decode_question,
     encode,
-    is_table,
 )
 from fusee.wire.session import Session
+from fusee.wire.tables import is_table
 from tests.support.standings import GROUP, blank, standing, table
 from tests.wire.groups import blank as blank_self
 from tests.wire.groups import certificate, replica
