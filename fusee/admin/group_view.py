@@ -38,6 +38,8 @@ class ReasonCode(StrEnum):
     REPLICA_REPAIRING = "replica_repairing"
     REPLICA_IN_OTHER_VIEW = "replica_in_other_view"
     """It is normal, in a view that is over, or has only begun."""
+    STORES_DIFFER = "stores_differ"
+    """It has seen run stores differ, and no quorum says yet which is right."""
     DISK_FULL = "disk_full"
     """It has no room for new work; whoever leads on such a disk refuses starts."""
     CLOCK_APART = "clock_apart"

@@ -214,6 +214,7 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
         "repairing": standing.is_repairing,
         "drained": standing.is_drained,
         "full": standing.is_full,
+        "disputed": standing.is_disputed,
     }
     found = ReplicaView(
         slot=member.slot,

@@ -27,6 +27,8 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
     if leader is not None and replica.role is Part.NONE:
         text = f"{name} in view {replica.view}, which is not that of the primary"
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
+    if "disputed" in replica.flags:
+        return Reason(ReasonCode.STORES_DIFFER, f"{name} sees run stores differ", name)
     if "repairing" in replica.flags:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:

@@ -127,6 +127,7 @@ class MemberDesk:
             is_full=status.is_full,
             repaired=status.repaired,
             repaired_at_us=status.repaired_at_us,
+            is_disputed=status.is_disputed,
         )
 
     def _history(self) -> History:

@@ -52,6 +52,7 @@ class Watched:
         self._left_ns = clock.monotonic_ns()
         self._why: Cause | None = Cause.STARTED
         self._repaired, self._repaired_at_us = 0, 0
+        self._disputed_op = 0
         self._faults = 0
         """How many members are known to speak no more."""
 
@@ -62,6 +63,8 @@ class Watched:
             self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
         if len(state.faults) != self._faults:
             self._tell_faults()
+        if state.checkpoints.disputed_op != self._disputed_op:
+            self._tell_dispute(state.checkpoints.disputed_op)
         if state.view == self._begun_view and state.is_normal:
             self._look_at_doubt(state, cause)
         elif self._begun_view >= 0 and not state.is_normal:
@@ -98,6 +101,16 @@ class Watched:
             )
         )
         self._begun_view, self._why, self.asked_by = state.view, None, ""
+
+    def _tell_dispute(self, op: int) -> None:
+        """Once, though stores that differ do so at each further mark (C-18)."""
+        if not self._disputed_op:
+            LOGGER.error(
+                "run stores differ at batch %d, and no quorum says yet which is right. The logs"
+                " grow until one does: bring back the replicas that are missing",
+                op,
+            )
+        self._disputed_op = op
 
     def _tell_faults(self) -> None:
         state = self._state
@@ -169,6 +182,7 @@ class Watched:
             is_full=state.is_full,
             repaired=self._repaired,
             repaired_at_us=self._repaired_at_us,
+            is_disputed=self._disputed_op > 0,
         )
 
     def _primary_heard_ms(self) -> float | None:

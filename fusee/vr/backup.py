@@ -105,7 +105,7 @@ def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -
     state.told_op = max(state.told_op, message.commit.op)
     learn(state, message.commit)
     state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)
-    state.checkpoints.agreed = message.agreed
+    state.checkpoints.agree(message.agreed)
     hear_acked(state, message.acked)
     state.echo_ns, state.echo_us = message.sent_ns, clocks.said_us(state, now_ns)
     adopt(state, message.silence_ns)

@@ -57,6 +57,8 @@ class Checkpoints(msgspec.Struct):
     """f + 1 members have a checkpoint of this op or of a later one."""
     agreed: Checkpoint = Checkpoint()
     """One that a quorum has named alike."""
+    disputed_op: int = 0
+    """There stores were seen to differ, and no quorum has agreed there or later; else 0."""
     is_distrusted: bool = False
     """The own store has held something else than that, and is given to nobody (C-18)."""
     reported: dict[int, Checkpoint] = {}
@@ -73,6 +75,12 @@ class Checkpoints(msgspec.Struct):
     def recovered(named: Checkpoint, base_op: int) -> Checkpoints:
         """Return what a replica knows when it comes back: what its superblock names (C-13)."""
         return Checkpoints(own=named, before=named, made=named, floor_op=base_op)
+
+    def agree(self, agreed: Checkpoint) -> None:
+        """A quorum has named a checkpoint alike, which ends the disputes up to there (C-18)."""
+        self.agreed = agreed
+        if agreed.op >= self.disputed_op:
+            self.disputed_op = 0
 
 
 def on_made(state: ReplicaState, checkpoint: Checkpoint) -> None:
@@ -175,9 +183,11 @@ def settle(state: ReplicaState) -> None:
     for one in named:
         alike, there = named.count(one), sum(other.op == one.op for other in named)
         if alike >= state.quorum:
-            known.agreed = one
+            known.agree(one)
         if alike >= state.quorum or alike == there:  # What is disputed lets no log go.
             held.append(OpNumber(one.op))
+        elif one.op > known.agreed.op:
+            known.disputed_op = max(known.disputed_op, one.op)
     if not held and len(named) == state.member_count and len({one.op for one in named}) == 1:
         raise Diverged(known.own.op, "no quorum of run stores holds the same")
     known.settled_op = max(known.settled_op, quorum_op(held, state.quorum))

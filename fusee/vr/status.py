@@ -113,6 +113,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """So many damaged batches and copies of the superblock are whole again in this life."""
     repaired_at_us: int = 0
     """When the last of them was seen to be, by the wall clock."""
+    is_disputed: bool = False
+    """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -257,6 +257,8 @@ class Standing(Message, frozen=True, tag="standing"):
     """So many damaged batches and copies of its superblock are whole again since it was started."""
     repaired_at_us: Number = 0
     """When the last of them was."""
+    is_disputed: bool = False
+    """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
 
 
 class ViewBegun(Message, frozen=True):

@@ -269,3 +269,9 @@ def test_a_full_disk_is_something_to_be_done():
     view = look(*(heard(standing(slot, is_full=slot == 1)) for slot in range(3)))
     assert codes(view) == [(ReasonCode.DISK_FULL, "r1")]
     assert view.replicas[1].flags == ("full",)
+
+
+def test_run_stores_that_differ_are_something_to_be_done():
+    view = look(*(heard(standing(slot, is_disputed=slot == 0)) for slot in range(3)))
+    assert codes(view) == [(ReasonCode.STORES_DIFFER, "r0")]
+    assert view.replicas[0].flags == ("disputed",)

@@ -1,0 +1,43 @@
+"""Run stores that differ, while no quorum says which is right, are told of (C-18)."""
+
+from __future__ import annotations
+
+import asyncio
+
+from msgspec.structs import replace
+
+from fusee.node.handover_line import HandoverLine
+from fusee.node.member_desk import MemberDesk
+from fusee.vr.store_duties import Made
+from fusee.wire.operators import AskStanding
+from sim.protocol.store import checkpoint_at
+from tests.node.groups import Desk, Group
+from tests.support.aio import in_loop
+from tests.wire.groups import NAMES, replica
+
+
+def come_to_mark(desk: Desk, **otherwise: bytes) -> None:
+    made = Made(replace(checkpoint_at(desk.storage.disk.frames[-1].batch), **otherwise))
+    desk.storage.disk.store.carry_out(made)
+    desk.node.on_store(made)
+    desk.group.times.run(50)
+
+
+@in_loop
+async def test_a_dispute_is_logged_once_and_shown_until_a_quorum_agrees(caplog):
+    group, soon = Group(), asyncio.get_running_loop().call_soon
+    primary = group.primary()
+    drifted, late = (desk for desk in group.desks if desk is not primary)
+    node = primary.node
+    asked = MemberDesk(replica(NAMES[primary.slot]), node, HandoverLine(node, soon, soon))
+
+    for _ in range(2):
+        node.mark(1)
+        group.times.run(20)
+        come_to_mark(primary)
+        come_to_mark(drifted, content_id=b"another content.")
+        assert caplog.text.count("run stores differ") == 1
+        assert (await asked.answer(AskStanding())).is_disputed
+
+    come_to_mark(late)
+    assert not (await asked.answer(AskStanding())).is_disputed
