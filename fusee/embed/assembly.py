@@ -135,6 +135,9 @@ class Assembly:
     def come_to_mark(self, state: StoreState) -> None:
         """The run store stands at a mark of the log, and was flushed. Any thread."""
 
+    def note_stuck(self, is_stuck: bool) -> None:
+        """New work waits for a run store that gets nowhere, or no more."""
+
     has_new_store = False
     """Whether the store of another replica is in force from now on."""
 

@@ -51,6 +51,7 @@ class Filing:
         read: Callable[[OpNumber, int], Sequence[Batch]],
         known_op: Callable[[], int],
         slow: Callable[[bool], None],
+        on_stuck: Callable[[bool], None],
         on_savepoint: Callable[[OpNumber, bytes], object],
         at_mark: Callable[[StoreState], object],
         marking: Marking,
@@ -58,8 +59,9 @@ class Filing:
     ) -> None:
         """`known_op` is the last batch that the run table knows as committed (RS-1).
 
-        `slow` is told whether new work has to wait for the store, `on_savepoint` up to which batch
-        it is durable, `at_mark` is `Keeper`'s. A fork is not `is_ours`: it must not write (DR-7).
+        `slow` is told whether new work has to wait for the store, `on_stuck` whether in vain,
+        `on_savepoint` up to which batch it is durable, `at_mark` is `Keeper`'s.
+        A fork is not `is_ours`: it must not write (DR-7).
         """
         self._core = core
         self._is_ours = is_ours
@@ -83,12 +85,12 @@ class Filing:
         self._fed_op = stored.recovery.op
         self._loop = loop
         self._read, self._known_op = read, known_op
-        self._slow, self._marking = slow, marking
+        self._slow, self._on_stuck, self._marking = slow, on_stuck, marking
         self.budget = Budget(core, surroundings.memory_bytes)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
         self._timer: asyncio.TimerHandle | None = None
-        self._is_slowed = self._is_closed = False
+        self._is_slowed = self._is_stuck = self._is_closed = False
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
 
     def _work(self, work: Callable[[], None], name: str) -> Aside:
@@ -105,11 +107,6 @@ class Filing:
             self._make_room()
         self._judge()
 
-    @property
-    def is_stuck(self) -> bool:
-        """Whether new work waits for a store that cannot be written."""
-        return self._is_slowed and self.store.failure is not None
-
     def _applied(self) -> None:
         """The store has more than before."""
         if self._is_closed:
@@ -125,6 +122,12 @@ class Filing:
         if self.store.is_behind is not self._is_slowed:
             self._is_slowed = self.store.is_behind
             self._slow(self._is_slowed)
+        self._tell_stuck(self._is_slowed and self.store.failure is not None)
+
+    def _tell_stuck(self, is_stuck: bool) -> None:
+        if is_stuck != self._is_stuck:
+            self._is_stuck = is_stuck
+            self._on_stuck(is_stuck)
 
     def _feed(self, known_op: int) -> None:
         found = self._read(OpNumber(self._fed_op + 1), FED_BYTES_MAX)
@@ -196,6 +199,7 @@ class Filing:
             self._feed_all()
         elif self._is_slowed:
             self._slow(False)  # Nobody is behind with this store any more.
+            self._tell_stuck(False)
         self.finding.break_off()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():

@@ -32,8 +32,6 @@ COMMIT_S = 0.2
 """So long the last results may take to commit; what is late is brought again by a re-run."""
 BEGIN_S = 1.0
 """A replica that closes stays so long for the next view to begin: its vote is of use."""
-PASS_S = 10.0
-"""A lead that comes back so soon has nobody else to go to."""
 
 
 class Handover:
@@ -60,7 +58,6 @@ class Handover:
         self._grace: asyncio.Timeout | None = None
         """While they may."""
         self._begun = loop.create_future()
-        self._may_pass_s = loop.time()
 
     def asked(
         self, slot: int | None, grace_s: float, answer: Callable[[tuple[CutOff, ...]], object]
@@ -88,12 +85,6 @@ class Handover:
         if not going.cancelled():
             going.result()
             await asyncio.wait((self._begun,), timeout=BEGIN_S)
-
-    def pass_on(self, grace_s: float) -> None:
-        """This primary can take no work: let another one try, but not all in turn at once."""
-        if self._has_others() and self._loop.time() >= self._may_pass_s:
-            self._may_pass_s = self._loop.time() + PASS_S
-            self._begin(None, grace_s)
 
     def _has_others(self) -> bool:
         return self._clock.monotonic_ns() < self._log.may_act_until_ns < FOREVER_NS

@@ -207,8 +207,7 @@ class Life:
 
     def _file(self, stored: Stored) -> None:
         """Keep the run store up to date, and take out of memory what only waits."""
-        surroundings, node = self.surroundings, self.assembly.node
-        member = self.member
+        surroundings, node, member = self.surroundings, self.assembly.node, self.member
         self.filing = Filing(
             self.core,
             stored,
@@ -218,6 +217,7 @@ class Life:
             read=node.read,
             known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
             slow=node.slow,
+            on_stuck=self.assembly.note_stuck,
             on_savepoint=self.assembly.note_savepoint,
             at_mark=self.assembly.come_to_mark,
             marking=Marking(
@@ -257,7 +257,7 @@ class Life:
         if self.member is not None:
             if self.assembly.has_new_store and self.member.steps_back():
                 self._go_on_with(self.member)
-            self.member.look(is_store_stuck=self.filing is not None and self.filing.is_stuck)
+            self.member.look()
         elif not self.core.returning.is_over and self.core.returning.look(RUNS_BACK_MAX):
             self.pump.wake()
         if self.runner.has_waiting:

@@ -74,10 +74,8 @@ class Member:
         self.client.role_changed()
         self._wake()
 
-    def look(self, *, is_store_stuck: bool) -> None:
+    def look(self) -> None:
         """After each iteration: read what the group has decided, and lead when it is time."""
-        if is_store_stuck and self.roles.takes_calls:
-            self.handover.pass_on(HANDOVER_GRACE_S)
         index = self._here.core.table.index
         if self.roles.leads or index is self._damaged:
             return

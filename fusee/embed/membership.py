@@ -165,6 +165,10 @@ class MemberAssembly(Assembly):
         """Tell the node of a checkpoint."""
         self.thread.made(*self.store.come_to_mark(state))
 
+    def note_stuck(self, is_stuck: bool) -> None:
+        """Tell the node, which lets another replica lead."""
+        self.thread.note_stuck(is_stuck)
+
     @property
     def has_new_store(self) -> bool:  # type: ignore[override]
         """Whether the node has exchanged the store."""

@@ -253,6 +253,10 @@ class NodeThread:
         assert store is not None, "there is a run store"
         self._wake(lambda: store.ruined(store_op))
 
+    def note_stuck(self, is_stuck: bool) -> None:
+        """New work waits for a run store that gets nowhere, or no more (GN-10)."""
+        self._wake(lambda: self.node.passing.note_stuck(is_stuck))
+
     def stop(self, error: BaseException | None) -> None:
         """Let nothing commit here any more."""
         self._wake(lambda: self.node.stop(error))

@@ -71,6 +71,10 @@ class Passing:
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None
 
+    def note_stuck(self, is_stuck: bool) -> None:
+        """The engine says whether its run store is a burden; a primary hears it with each ack."""
+        self._state.is_store_stuck = is_stuck
+
     @property
     def burden(self) -> str:
         """Why this replica had better follow; empty where it may as well lead."""
@@ -78,6 +82,8 @@ class Passing:
             return "the disk of this replica is nearly full"
         if self._state.checkpoints.fetch is not None:
             return "this replica lacks what only the run store of another one has"
+        if self._state.is_store_stuck:
+            return "the run store of this replica cannot be written"
         return ""
 
     def fitter(self) -> int | None:

@@ -86,7 +86,7 @@ def acknowledge(state: ReplicaState, ready: Ready) -> None:
         echo_ns=state.echo_ns,
         lag_ns=state.lag_ns,
         echo_us=state.echo_us,
-        has_room=not state.is_full and state.checkpoints.fetch is None,
+        has_room=not (state.is_full or state.is_store_stuck) and state.checkpoints.fetch is None,
         checkpoint=state.checkpoints.own,
     )
     ready.messages.append((state.primary, message))

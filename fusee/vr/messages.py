@@ -66,7 +66,7 @@ class PrepareOk(Message, frozen=True, tag=2):
     echo_us: int = 0
     """What the sender's wall clock said when it heard that heartbeat; 0 where it does not tell."""
     has_room: bool = False
-    """Whether it could lead at once: its disk has room for new work, and its run store is there."""
+    """Whether it could lead at once: its disk has room for new work, and its run store works."""
     checkpoint: Checkpoint = Checkpoint()
     """The newest one that the sender's superblock names (C-1, C-5)."""
 

@@ -232,6 +232,8 @@ class ReplicaState(msgspec.Struct):
 
     is_full: bool = False
     """The own disk has no room for new work."""
+    is_store_stuck: bool = False
+    """New work would wait for the own run store, which gets nowhere."""
     roomy: set[int] = set()
     """Others who could lead at once, by their last word to this primary (GN-10)."""
 
