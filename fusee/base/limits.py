@@ -46,6 +46,8 @@ STORE_TRANSACTION_BYTES = 4 * MIB
 STORE_BEHIND_BYTES_MAX = 256 * MIB
 STORE_BEHIND_S_MAX = 30.0
 """With a store so far behind the log, new work waits (RS-10)."""
+STORE_STUCK_S = 5.0
+"""If then no transaction succeeds for so long, it is stuck (RS-24)."""
 
 # What users hand in
 ID_BYTES_MAX = 512

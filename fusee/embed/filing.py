@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.embed.marking import Marking
+    from fusee.embed.slowing import Slowing
     from fusee.embed.stored import Stored
     from fusee.engine.core import Core
     from fusee.engine.fold import StoreState
@@ -50,8 +51,7 @@ class Filing:
         *,
         read: Callable[[OpNumber, int], Sequence[Batch]],
         known_op: Callable[[], int],
-        slow: Callable[[bool], None],
-        on_stuck: Callable[[bool], None],
+        slowing: Slowing,
         on_savepoint: Callable[[OpNumber, bytes], object],
         at_mark: Callable[[StoreState], object],
         marking: Marking,
@@ -59,8 +59,7 @@ class Filing:
     ) -> None:
         """`known_op` is the last batch that the run table knows as committed (RS-1).
 
-        `slow` is told whether new work has to wait for the store, `on_stuck` whether in vain,
-        `on_savepoint` up to which batch it is durable, `at_mark` is `Keeper`'s.
+        `on_savepoint` and `at_mark` are `Keeper`'s.
         A fork is not `is_ours`: it must not write (DR-7).
         """
         self._core = core
@@ -85,12 +84,12 @@ class Filing:
         self._fed_op = stored.recovery.op
         self._loop = loop
         self._read, self._known_op = read, known_op
-        self._slow, self._on_stuck, self._marking = slow, on_stuck, marking
+        self.slowing, self._marking = slowing, marking
         self.budget = Budget(core, surroundings.memory_bytes)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
         self._timer: asyncio.TimerHandle | None = None
-        self._is_slowed = self._is_stuck = self._is_closed = False
+        self._is_closed = False
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
 
     def _work(self, work: Callable[[], None], name: str) -> Aside:
@@ -114,20 +113,13 @@ class Filing:
         self._core.table.release_finished()
         self._core.parking.release_stored()
         self._marking.look(self.store.fed_bytes, self.store.marked_bytes)
+        self.slowing.acquit()
         self._judge()
 
     def _judge(self) -> None:
         if self._marking.is_wanted() and self.store.await_mark():
             self._marking.mark_now()
-        if self.store.is_behind is not self._is_slowed:
-            self._is_slowed = self.store.is_behind
-            self._slow(self._is_slowed)
-        self._tell_stuck(self._is_slowed and self.store.failure is not None)
-
-    def _tell_stuck(self, is_stuck: bool) -> None:
-        if is_stuck != self._is_stuck:
-            self._is_stuck = is_stuck
-            self._on_stuck(is_stuck)
+        self.slowing.judge(self.store.is_behind)
 
     def _feed(self, known_op: int) -> None:
         found = self._read(OpNumber(self._fed_op + 1), FED_BYTES_MAX)
@@ -194,12 +186,12 @@ class Filing:
         if self._timer is not None:
             self._timer.cancel()
         self._marking.close()
+        self.slowing.acquit()
         self._core.table.on_recalled = self._follow
         if not is_replaced:
             self._feed_all()
-        elif self._is_slowed:
-            self._slow(False)  # Nobody is behind with this store any more.
-            self._tell_stuck(False)
+        else:
+            self.slowing.judge(False)  # Nobody is behind with this store any more.
         self.finding.break_off()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():

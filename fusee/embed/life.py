@@ -19,6 +19,7 @@ from fusee.embed.marking import Marking
 from fusee.embed.owner import serve
 from fusee.embed.programs import Registry, loader
 from fusee.embed.pump import Pump
+from fusee.embed.slowing import Slowing
 from fusee.embed.watchdog import Watchdog
 from fusee.engine.commitlog import Stopped
 from fusee.engine.core import Core
@@ -216,8 +217,7 @@ class Life:
             self._wake_loop,
             read=node.read,
             known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
-            slow=node.slow,
-            on_stuck=self.assembly.note_stuck,
+            slowing=Slowing(self._loop, node.slow, self.assembly.note_stuck),
             on_savepoint=self.assembly.note_savepoint,
             at_mark=self.assembly.come_to_mark,
             marking=Marking(

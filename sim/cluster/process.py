@@ -29,12 +29,15 @@ from fusee.vr.state import Limits
 from sim.cluster.loops import NodeLoop, ThreadLoop
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.base.clock import Clock
     from fusee.embed.assembly import Wake
     from fusee.engine.commitlog import Following
     from fusee.node.news import News
     from fusee.node.store_line import Shelf
     from fusee.testing.host_loop import HostLoop
+    from fusee.testing.threads import SimAside
     from sim.cluster.machine import Machine
 
 TURNS_TO_END_MAX = 1_000
@@ -83,7 +86,17 @@ class ReplicaProcess(Process):
 
     def __init__(self, *args: Any) -> None:
         self.node_loop: NodeLoop | None = None
+        self.is_store_hanging = False
+        """Whether transactions of its run store neither end nor fail."""
         super().__init__(*args)
+
+    def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
+        if name == "fusee-store" and self.is_store_hanging:
+            work = partial(self._run_later, work, name)
+        return super()._run_aside(work, name)
+
+    def _run_later(self, work: Callable[[], None], name: str) -> None:
+        self._run_aside(work, name)
 
     def _make_loop(self) -> HostLoop:
         world = self.world

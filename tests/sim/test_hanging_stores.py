@@ -1,0 +1,46 @@
+"""A run store that neither writes nor fails, in a whole group and in virtual time."""
+
+from __future__ import annotations
+
+import pytest
+
+from fusee.base.limits import STORE_BEHIND_S_MAX
+from sim.cluster.process import ReplicaProcess
+from sim.scenarios.cluster_play import ClusterPlay
+
+pytestmark = pytest.mark.slow
+
+
+async def run(play: ClusterPlay, at: ReplicaProcess, workflow_id: str) -> None:
+    await play.start(at.world, workflow_id, [["effect", 0]])
+    await play.result(at.world, workflow_id)
+
+
+async def hang(play: ClusterPlay, *replicas: ReplicaProcess) -> None:
+    """Let stores hang until their engines know that they are behind."""
+    for replica in replicas:
+        replica.is_store_hanging = True
+    await run(play, replicas[0], "first")
+    await play.sleep(STORE_BEHIND_S_MAX + 1)
+    await run(play, replicas[0], "second")
+
+
+def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
+    play = ClusterPlay()
+
+    async def story() -> None:
+        first = await play.lead()
+        in_line, sound = (play.group.machines[(first.world.slot + n) % 3].process for n in (1, 2))
+        await hang(play, first, in_line)
+
+        await run(play, first, "third")
+
+        assert play.group.primary is sound
+        state = sound.node.node.replica.state
+        assert not state.roomy
+        first.is_store_hanging = in_line.is_store_hanging = False
+        await play.sleep(1)
+        assert len(state.roomy) == 2
+
+    play.tell(story())
+    play.check()
