@@ -257,7 +257,7 @@ class Life:
         if self.member is not None:
             if self.assembly.has_new_store and self.member.steps_back():
                 self._go_on_with(self.member)
-            self.member.look()
+            self.member.look(is_slowed=self.filing is not None and self.filing.slowing.is_slowed)
         elif not self.core.returning.is_over and self.core.returning.look(RUNS_BACK_MAX):
             self.pump.wake()
         if self.runner.has_waiting:

@@ -74,13 +74,13 @@ class Member:
         self.client.role_changed()
         self._wake()
 
-    def look(self) -> None:
+    def look(self, *, is_slowed: bool) -> None:
         """After each iteration: read what the group has decided, and lead when it is time."""
         index = self._here.core.table.index
         if self.roles.leads or index is self._damaged:
             return
         try:
-            if self.roles.look():
+            if self.roles.look(is_slowed=is_slowed):
                 self._wake()
         except RunStoreDamaged as error:
             if not self._is_store_going():

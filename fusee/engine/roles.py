@@ -94,16 +94,18 @@ class Roles:
         if self.leads:
             self._lose()
 
-    def look(self) -> bool:
+    def look(self, *, is_slowed: bool = False) -> bool:
         """Fold what is committed, a bounded piece of it; return whether to look again soon.
 
+        While the run store is behind, `is_slowed`, only who is to lead folds (RS-25).
         Raises `DamagedTable` when a batch does not fit, which stops the replica (E-4).
         """
         if self.leads or self._core.closing:
             return False
         fold = self._fold
         awaited = self._awaited
-        batches = self._log.read(OpNumber(fold.op + 1), FOLD_BYTES_MAX)
+        waits = is_slowed and awaited is None
+        batches = () if waits else self._log.read(OpNumber(fold.op + 1), FOLD_BYTES_MAX)
         for batch in batches:
             if awaited is not None and batch.op >= awaited.start_op:
                 break  # A mark, which the node has put into its new reign.

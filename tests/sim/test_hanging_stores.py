@@ -44,3 +44,26 @@ def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
 
     play.tell(story())
     play.check()
+
+
+def test_a_backup_whose_store_hangs_leaves_runs_in_the_log_unless_it_has_to_lead():
+    play = ClusterPlay()
+
+    async def story() -> None:
+        primary = await play.lead()
+        backup = play.backup().process
+        table = backup.engine.life.core.table
+        await hang(play, backup)
+
+        for number in range(10):
+            await run(play, backup, f"{number}")
+        assert len(list(table.in_memory())) <= 2
+
+        primary.node.node.hand_over(backup.world.slot)
+        await play.sleep(0.5)
+        assert play.group.primary is backup
+        await run(play, backup, "last")
+        backup.is_store_hanging = False
+
+    play.tell(story())
+    play.check()
