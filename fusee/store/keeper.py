@@ -80,6 +80,8 @@ class Keeper:
 
     _mark_by_ns: int | None = None
     """By then there is a checkpoint that another replica waits for."""
+    _is_given_up = False
+    """What a transaction still brings would be taken for news of the next store."""
 
     def __init__(
         self,
@@ -205,8 +207,10 @@ class Keeper:
             self._working.join(CLOSE_S_MAX)
             self._receive()
         if is_replaced or isinstance(self.failure, RunStoreDamaged):
+            self._is_given_up = True
             self.index.close()
-            self._database.close()
+            if self._working is None:  # Closed under its writer, SQLite would wait for that.
+                self._database.close()
             self._tell_waiting(EngineStopped())
         elif self._working is None:
             self._work(self._take(STORE_QUEUE_BYTES_MAX), is_savepoint=True).join(CLOSE_S_MAX)
@@ -302,9 +306,10 @@ class Keeper:
             error: BaseException | None = None
             try:
                 self._database.apply(batches, is_savepoint=is_savepoint)
-                if is_mark:
-                    self._at_mark(self._database.state)
-                scrub()
+                if not self._is_given_up:
+                    if is_mark:
+                        self._at_mark(self._database.state)
+                    scrub()
             except BaseException as raised:
                 error = raised
             if is_last:
@@ -322,7 +327,9 @@ class Keeper:
         if done is None:
             return  # It was waited for, and has been heard of.
         self._working = None
-        if done.error is None:
+        if self._is_given_up:
+            self._database.close()
+        elif done.error is None:
             self._applied(done)
         else:
             self._failed(done)
