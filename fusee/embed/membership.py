@@ -126,6 +126,7 @@ def take_seat(
 
     Raises `DirectoryRefused`.
     """
+    store.has_others = thread.has_others
     stored = store.open()
     seat = Seat(thread, thread.news, clock)
     fold = stored.recovery

@@ -47,7 +47,9 @@ class ReplicaStore:
         self._group_id = superblock.group_id
         # What a store that was taken made up for is in no log of this replica.
         self._base_op = max(superblock.base.op, superblock.store_op)
-        self._is_alone = len(superblock.members) <= 1
+        self._began_alone = len(superblock.members) <= 1
+        self.has_others: Callable[[], bool] = lambda: False
+        """Asked, on any thread, by a replica that began alone: its group may have grown."""
         self.on_ruined: Callable[[int], None] = _nobody_lacks
         """Is told, once, that a store has to be another one (C-17). Set before the node begins."""
         self._ruined_op: int | None = None
@@ -57,6 +59,10 @@ class ReplicaStore:
         """How often this engine has gone on with another one."""
         self._installed_ops: list[int] = []
         stores.keep(self._op)
+
+    @property
+    def _is_alone(self) -> bool:
+        return self._began_alone and not self.has_others()
 
     def open(self) -> Stored:
         """Open the store in force. What follows it is read from the group's log.

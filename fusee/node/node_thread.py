@@ -197,6 +197,10 @@ class NodeThread:
         """What operators see; also while the node's thread hangs."""
         return self.node.watched.status()
 
+    def has_others(self) -> bool:
+        """Whether the group has more voters than one by now."""
+        return self.node.replica.state.member_count > 1
+
     def history(self) -> tuple[ViewChange, ...]:
         """The last views that began here, the oldest first."""
         return self.node.watched.history

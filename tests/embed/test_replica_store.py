@@ -100,6 +100,22 @@ def of_three(files: StoreFiles, store_op: int) -> tuple[ReplicaStore, list[int]]
     return store, ruined
 
 
+@pytest.mark.parametrize("has_grown", [False, True])
+def test_who_began_alone_asks_for_another_store_once_there_are_others(
+    tmp_path: Path, has_grown: bool
+) -> None:
+    ruined: list[int] = []
+    store = ReplicaStore(StoreFiles(tmp_path), SUPERBLOCK, now)
+    store.on_ruined = ruined.append
+    stored = store.open()
+    store.has_others = lambda: has_grown
+
+    stored.index.note(RunStoreDamaged("a row is damaged"))
+
+    assert ruined == ([0] if has_grown else [])
+    stored.close()
+
+
 def test_a_store_that_is_outvoted_is_going_as_a_damaged_one_is(tmp_path: Path) -> None:
     store, ruined = of_three(StoreFiles(tmp_path), 0)
     stored = store.open()
