@@ -2,5 +2,5 @@ DESCRIPTION = "A result that waits for its turn is lost with a planned handover.
 MODULE = "fusee.engine.roles"
 FRAGMENT = "                keep_arrived(self._core, run)"
 INSTEAD = "                pass"
-LEVEL = "full"
+LEVEL = "cluster"
 SCENARIO = "functions_end_before_the_lead"

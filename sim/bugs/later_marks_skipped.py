@@ -2,5 +2,5 @@ DESCRIPTION = "A backup skips marks of groups that only a later release knows (K
 MODULE = "fusee.record.group"
 FRAGMENT = "    marks: Annotated[int, msgspec.Meta(ge=0, le=MARKS_MAX)]\n"
 INSTEAD = "    marks: int\n"
-LEVEL = "full"
+LEVEL = "cluster"
 SCENARIO = "later_kinds_stop_a_backup"

@@ -2,5 +2,5 @@ DESCRIPTION = "A replica is let in by its slot, whichever directory it has (L-1,
 MODULE = "fusee.wire.hello"
 FRAGMENT = "    if member is not None and not is_later and member.incarnation != incarnation:\n"
 INSTEAD = "    if member is not None and not is_later and not incarnation:\n"
-LEVEL = "protocol"
+LEVEL = "cluster"
 SCENARIO = "lost_directories_are_not_let_in"

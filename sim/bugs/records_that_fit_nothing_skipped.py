@@ -11,5 +11,5 @@ INSTEAD = """\
             except DamagedTable:
                 continue
 """
-LEVEL = "full"
+LEVEL = "cluster"
 SCENARIO = "what_does_not_fit_stops_a_backup"

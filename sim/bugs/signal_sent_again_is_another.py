@@ -2,5 +2,5 @@ DESCRIPTION = "A signal that is sent again after a failover gets a new id, and c
 MODULE = "fusee.embed.group_client"
 FRAGMENT = "asked = Signal(workflow_id, ordinal, name, payload, unique, since)"
 INSTEAD = "asked = Signal(workflow_id, ordinal, name, payload, f'{unique}{since}', since)"
-LEVEL = "full"
+LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"

@@ -56,6 +56,15 @@ def test_every_bug_of_a_checker_says_how_it_is_noticed(name):
     assert noticed == "violation" or noticed.removeprefix("canary:") in BUGS
 
 
+@pytest.mark.parametrize("level", sim.levels.names())
+def test_a_level_runs_the_code_that_its_bugs_are_in(level):
+    code = f"import sys, sim.levels; sim.levels.load({level!r}); print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+
+    bugs = [bug for bug in map(sim.bugs.load, BUGS) if bug.level == level]
+    assert [bug.name for bug in bugs if bug.module not in loaded] == []
+
+
 def test_there_are_enough_bugs():
     assert len(BUGS) >= 25
     assert len({sim.bugs.load(name).module for name in BUGS}) >= 15
