@@ -72,6 +72,7 @@ _CRASHES: Final = (
     "in-rename",
     "in-write",
     "killed",
+    "in-repair",
     "loop",
     "open",
     "superblock-0",

@@ -20,6 +20,7 @@ from fusee.testing.seeds import stream
 from sim.byte.atlas import Atlas
 from sim.byte.marks import MARKS
 from sim.byte.plan import FAMILIES, draw_plan
+from sim.byte.repairs import cut_repair
 from sim.byte.structure import LATER, STRUCTURES, tamper
 from sim.byte.work import Worker
 from sim.byte.world import Broken, World
@@ -76,6 +77,7 @@ class Run:
         self._life = stream(seed, "life")
         self._restore = stream(seed, "restore")
         self._structure = stream(seed, "structure")
+        self._repair = stream(seed, "repair")
         self._snapshot: tuple[Disk, Written, list[Batch], int, int] | None = None
 
     def run(self) -> None:
@@ -171,6 +173,7 @@ class Run:
         self._set_back()
         self._tamper()
         self._atlas.strike(world.written, world.promised_sequence)
+        cut_repair(world, self._repair)
 
     def _set_back(self) -> None:
         """Take a snapshot, or go back to one: what came after it is gone, and nobody can tell."""
