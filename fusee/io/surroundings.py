@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from fusee.io.threads import OnResult
     from fusee.io.wakeup import Wake
     from fusee.sdk.step import StepSpec
+    from fusee.vr.state import Timing
 
 
 class Threads(Protocol):
@@ -152,3 +153,5 @@ class Surroundings:
     """Calls a function every so many seconds, also while the owner's loop stands still."""
     python: str = field(default_factory=platform.python_version)
     """Recorded with each start, for a text that says what has changed since."""
+    timing: Timing | None = None
+    """How long a replica waits for the others of its group, where not as long as usual."""

@@ -62,7 +62,7 @@ class MemberLog:
         )
         self.reports = opened.reports
         self.storage = opened.log
-        self.state = opened.replica_state(Timing(), limits)
+        self.state = opened.replica_state(surroundings.timing or Timing(), limits)
         self._on_space = on_space
         self._upkeep = Upkeep(
             opened.log,

@@ -13,6 +13,7 @@ from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
 from fusee.node.offline import closed_directory
+from fusee.vr.state import Timing
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, replicas
 from tests.support.lost_groups import added, fusee, go
@@ -54,7 +55,8 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
     assert rot_end(tmp_path / "b") == op
     shutil.rmtree(tmp_path / "c")
 
-    group = Replicas(tmp_path, [added], group.addresses)
+    # Views fail here one after the other, each after twice the time of the last.
+    group = Replicas(tmp_path, [added], group.addresses, timing=Timing())
     await asyncio.gather(group.open("a"), group.open("b"))
     supervising = asyncio.ensure_future(group.supervise())
     try:

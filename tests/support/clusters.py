@@ -9,18 +9,25 @@ import sys
 from collections import deque
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, Never
 
 from fusee import Cluster, Engine
 from fusee.admin.caller import ask
-from fusee.embed.membership import MemberAssembly
+from fusee.base.addresses import split_address
+from fusee.embed.assembly import Opening
+from fusee.embed.membership import MemberAssembly, assemble_member
+from fusee.embed.programs import Registry
 from fusee.io.calibration import calibrate
 from fusee.io.file_device import FileDevice
 from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory
+from fusee.io.surroundings import Surroundings
 from fusee.log.superblock import Member
+from fusee.vr.state import Timing
 from fusee.wire.operators import Answer, AskStanding, HandOver, Standing
+from tests.support.timings import PATIENT
 
 NAMES = ("a", "b", "c")
 RESERVED_MAX = 64
@@ -79,6 +86,7 @@ class Replicas:
         workflows: Iterable[Any],
         addresses: dict[str, str],
         health: dict[str, str] | None = None,
+        timing: Timing = PATIENT,
     ) -> None:
         """`health` is where each answers probes, if any does."""
         self.engines: dict[str, Engine] = {}
@@ -86,15 +94,19 @@ class Replicas:
         self.health = health or {}
         self._directories = directories
         self._workflows = list(workflows)
+        self._timing = timing
 
     async def open(self, name: str) -> Engine:
         cluster = Cluster(name, self.addresses)
-        engine = Engine.open(
-            self._directories / name,
-            workflows=self._workflows,
-            cluster=cluster,
-            drain=0.2,
-            health=self.health.get(name, False),
+        around, opening = Surroundings(timing=self._timing), Opening()
+        engine = Engine(
+            partial(assemble_member, self._directories / name, cluster, around, opening),
+            Registry(self._workflows),
+            drain_s=0.2,
+            surroundings=around,
+            opening=opening,
+            health_address=split_address(self.health[name]) if name in self.health else None,
+            joins_group=True,
         )
         self.engines[name] = await engine.__aenter__()
         return engine

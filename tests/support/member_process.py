@@ -28,6 +28,7 @@ from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
 from fusee.node.seat import Seat
 from fusee.wire.hello import self_of
+from tests.support.timings import PATIENT
 
 HOST = "127.0.0.1"
 SMALL = SegmentSizes(first_bytes=1 << 20, next_bytes=1 << 20)
@@ -54,7 +55,7 @@ async def main(path: Path, name: str, port: int) -> None:
 async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     loop = asyncio.get_running_loop()
     me = self_of(superblock, "orders", "1.0.3")
-    around = Surroundings()
+    around = Surroundings(timing=PATIENT)
     thread = NodeThread(
         me,
         lambda wake: MemberLog(device, around, wake, lambda is_low: None, sizes=SMALL),

@@ -13,14 +13,12 @@ from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
 from fusee.node.node_thread import NodeThread, OpenedLog
 from fusee.node.seat import Seat
-from fusee.vr.state import MS, Timing
 from fusee.vr.table import Table
 from tests.support.member_disks import DiskStorage
+from tests.support.timings import PATIENT
 from tests.wire.groups import incarnation, members, replica
 
 SHARD = ShardId(0)
-PATIENT = Timing(silence_ns=2000 * MS, quorum_ns=1300 * MS)
-"""On a machine that pauses the lead moves only where a test moves it."""
 
 
 class RamLog:
