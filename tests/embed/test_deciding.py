@@ -8,12 +8,14 @@ import shutil
 import pytest
 
 from fusee import RunNotFound
+from fusee.io.methods import candidate_methods
 from fusee.io.remains import read_remains
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
 from fusee.node.offline import closed_directory
 from fusee.vr.state import Timing
+from tests.real.lives import calibrate_as
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, replicas
 from tests.support.lost_groups import added, fusee, go
@@ -54,6 +56,8 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
     op = rot_end(tmp_path / "a")
     assert rot_end(tmp_path / "b") == op
     shutil.rmtree(tmp_path / "c")
+    for name in "ab":  # Not left to a measurement: such a replica keeps its lock when it stops.
+        calibrate_as(tmp_path / name, candidate_methods()[-1])
 
     # Views fail here one after the other, each after twice the time of the last.
     group = Replicas(tmp_path, [added], group.addresses, timing=Timing())

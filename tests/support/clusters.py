@@ -119,7 +119,12 @@ class Replicas:
         while True:
             for name, engine in list(self.engines.items()):
                 if engine.life.stopped is not None:
+                    directory = engine.life.assembly.directory
                     await self.close(name)
+                    # Where writes are buffered it stays locked until its process ends: that is now.
+                    assert directory is not None
+                    directory.withheld_because = ""
+                    directory.release()
                     await self.open(name)
             await asyncio.sleep(0.001)
 
