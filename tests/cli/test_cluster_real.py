@@ -91,9 +91,9 @@ def status(fusee, seed):
     return json.loads(result.stdout)
 
 
-def until(fusee, seed, state):
-    """Look until the group is in a state; the test's own time limit ends it."""
-    while (look := status(fusee, seed))["state"] != state:
+def until(fusee, seed, state, claim=lambda look: True):
+    """Look until the group is in a state and a claim holds; the test's own time limit ends it."""
+    while (look := status(fusee, seed))["state"] != state or not claim(look):
         pass
     return look
 
@@ -152,8 +152,11 @@ def test_an_engine_that_ran_alone_goes_on_as_a_group(fusee, machines):
     founded = fusee("cluster", "init", "--from", log, "--seed", seeds, "-o", "json")
     assert founded.exit_code == 0, founded.stderr
     assert json.loads(founded.stdout)["members"][0]["name"] == "r1"
-    look = until(fusee, machines.addresses[0], "healthy")
-    assert {replica["durable_op"] for replica in look["replicas"]} == {look["commit_op"]}
+
+    def is_level(look):  # A group is healthy though a disk is a little behind.
+        return {replica["durable_op"] for replica in look["replicas"]} == {look["commit_op"]}
+
+    look = until(fusee, machines.addresses[0], "healthy", is_level)
     assert look["commit_op"] > 0
 
 
@@ -301,7 +304,7 @@ def test_a_growth_that_was_cut_off_is_finished_by_the_same_command(fusee, machin
         assert machines.start(slot) == "blank"
     assert fusee("cluster", "init", "--seed", seed).exit_code == 0
     assert machines.hear(0) == "member"
-    assert machines.commit(0, "alone") == "committed"
+    machines.have_committed("alone", 0)
     command = ("cluster", "grow", "--seed", seed, "--with", one, "--with", two)
 
     cut_off = fusee(*command, "--timeout", "0.001")
