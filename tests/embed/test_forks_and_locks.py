@@ -41,6 +41,7 @@ asyncio.run(main())
 
 FORKER = """
 import asyncio, os, signal, sys, traceback
+from contextlib import suppress
 from pathlib import Path
 from fusee import Engine, EngineStopped, ForkedEngine
 from tests.support.counting import count_up
@@ -51,9 +52,10 @@ def content():
 
 def stop(process):
     os.kill(process, signal.SIGSTOP)
-    for thread in Path(f"/proc/{process}/task").glob("*/stat"):
-        while thread.read_text().rpartition(") ")[2][0] != "T":
-            pass
+    for thread in Path(f"/proc/{process}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):  # It was about to end.
+            while (thread / "stat").read_text().rpartition(") ")[2][0] != "T":
+                pass
 
 async def go_on_in_the_child(engine):
     try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sqlite3
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -33,7 +33,11 @@ async def soon(claim) -> None:
 @contextmanager
 def failing_writes(path: Path):
     """Let writes to a file fail for whoever has it open in this process."""
-    found = [int(one.name) for one in Path("/proc/self/fd").iterdir() if one.resolve() == path]
+    found: list[int] = []
+    for one in Path("/proc/self/fd").iterdir():
+        with suppress(FileNotFoundError):  # Other threads close theirs meanwhile.
+            if one.samefile(path):
+                found.append(int(one.name))
     kept = {one: os.dup(one) for one in found}
     with path.open("rb") as read_only:
         for one in kept:

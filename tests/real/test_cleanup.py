@@ -30,8 +30,7 @@ base = Path(sys.argv[1])
 with Janitor() as janitor, recorded_disk(base / "disk", janitor) as (server, place, _):
     with Bench(base / "bench") as bench:
         print(janitor.pid, server.pid, bench._nursery.pid, bench._outside.pid, flush=True)
-        if sys.argv[2] == "wait":
-            sys.stdin.readline()
+        sys.stdin.readline()  # Helpers that have ended cannot be watched any more.
         raise SystemExit("a test that fails")
 """
 
@@ -41,7 +40,7 @@ with Janitor() as janitor, recorded_disk(base / "disk", janitor) as (server, pla
 def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
     words = [sys.executable, "-c", _MOUNTS_AND_WAITS, str(tmp_path / "made")]
     with subprocess.Popen(
-        [*words, "wait" if how == "killed" else "fail"],
+        words,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
@@ -54,6 +53,8 @@ def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
         if how == "killed":
             assert str(tmp_path) in Path("/proc/self/mounts").read_text()
             tests.send_signal(signal.SIGKILL)
+        else:
+            print(file=tests.stdin, flush=True)
         tests.wait(END_S)
 
     assert len(helpers) == 4
