@@ -253,6 +253,7 @@ def turns_a_write(owner, yields):
     return statistics.median(turns)
 
 
+@pytest.mark.serial
 def test_a_loop_that_computes_and_yields_does_not_starve_the_writer(owner):
     """Without yielding the writer waits 5 ms for the GIL, and the loop turns six times as often."""
     assert 2 * turns_a_write(owner, yields=True) < turns_a_write(owner, yields=False)
