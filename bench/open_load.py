@@ -32,7 +32,7 @@ async def tick() -> bool:
     """A step of the lone chain; says whether the chain goes on."""
     now_ns = perf_counter_ns()
     _stamps.append(now_ns)
-    return now_ns < _until_ns
+    return now_ns < _until_ns or len(_stamps) < 2
 
 
 @workflow
@@ -93,9 +93,12 @@ class OpenLoad:
 
 
 async def run_lone_chain(engine: Engine, name: str, seconds: float) -> list[int]:
-    """Run a chain for so long; return when each of its steps was called, in ns."""
+    """Run a chain for so long; return when each of its steps was called, in ns.
+
+    Two steps at least, so that there is a gap to tell of where one flush takes all the time.
+    """
     global _until_ns  # noqa: PLW0603 - what the step reads
     _stamps.clear()
     _until_ns = perf_counter_ns() + int(seconds * 1e9)
     await engine.run(lone_chain, name)
-    return [stamp for stamp in _stamps if stamp < _until_ns]
+    return _stamps[:2] + [stamp for stamp in _stamps[2:] if stamp < _until_ns]

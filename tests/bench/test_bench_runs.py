@@ -15,10 +15,12 @@ import pytest
 from bench.__main__ import MODULES, NAMES, run
 from bench.chain import chain
 from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
+from bench.open_load import lone_chain, run_lone_chain
 from bench.raw import RawWrites, calibration_notes
 from bench.rows import Limit, Row, exit_code, failed_row, table
-from bench.stats import p50, p99, unrest
+from bench.stats import gaps, p50, p99, unrest
 from bench.watch import Watched
+from fusee import Engine
 from fusee.io.mounts import find_mount
 
 ROOT = Path(__file__).parents[2]
@@ -226,6 +228,14 @@ def test_the_counters_of_an_engine_see_every_record_and_every_write(tmp_path: Pa
         assert watched.device.seals >= 1, "closing seals"
 
     asyncio.run(main())
+
+
+def test_a_chain_whose_time_is_over_before_its_first_step_still_has_a_figure() -> None:
+    async def main() -> list[int]:
+        async with Engine.open(":memory:", workflows=[lone_chain]) as engine:
+            return await run_lone_chain(engine, "late", 0.0)
+
+    assert p50(gaps(asyncio.run(main()))) > 0
 
 
 def test_statistics() -> None:
