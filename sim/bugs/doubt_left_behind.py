@@ -2,5 +2,5 @@ DESCRIPTION = "A log whose end was in doubt goes on in the next segment, and wha
 MODULE = "fusee.io.file_log"
 FRAGMENT = "            if writer.leaves_doubt:"
 INSTEAD = "            if writer.leaves_doubt and False:"
-LEVEL = "full"
+LEVEL = "byte"
 SCENARIO = "doubts_are_not_left_behind"

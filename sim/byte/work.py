@@ -94,6 +94,7 @@ class Worker:
         name = _NAMES[int(self._random.random() * len(_NAMES))]
         getattr(self, f"_{name}")(log, self._random)
         self._check_claim()
+        self._check_covered()
         if world.device.failure is not None and log.failed is None:
             raise Broken("a write failed and the log goes on")
         if log.failed is not None:
@@ -111,6 +112,15 @@ class Worker:
             before = envelope.op - (envelope.kind == FrameKind.BATCH)
             if envelope.durable_op != before:
                 raise Broken(f"a frame behind op {before} claims {envelope.durable_op} durable")
+
+    def _check_covered(self) -> None:
+        """What was given up may read well on another day: the log does not go on past it (S-13)."""
+        old, frames = self._world.given_up, self._world.written.frames
+        if old is None or not frames:
+            return
+        new = frames[-1]
+        if new.envelope.prev_local == old.envelope.prev_local and new.segment > old.segment:
+            raise Broken(f"the log has left segment {old.segment}, and its end in doubt stays")
 
     def append_plainly(self, count: int) -> None:
         """Append and acknowledge some batches, and a seal; nothing may go wrong."""

@@ -20,7 +20,7 @@ from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number
 from fusee.testing.checkers.recoverable import Forecast, copies_held, forecast
 from fusee.testing.checkers.reopened import check_opened, check_refused
-from fusee.testing.checkers.written import Written
+from fusee.testing.checkers.written import FrameWritten, Written
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Damage, Disk, Landing, land_part, units_of
 from fusee.testing.marks import Marks
@@ -63,6 +63,8 @@ class World:
         self.acked_op = 0
         self.promised_sequence = 0
         """The newest superblock that somebody may have acted on."""
+        self.given_up: FrameWritten | None = None
+        """The durable frame at which this process found the end in doubt."""
         self.is_formatted = False
         self.may_format = True
         self.device = MisreadDevice(self.disk, watcher=self.written)
@@ -222,6 +224,9 @@ class World:
                 raise Broken("the atlas let a disk lie about its last frame")
         if end.op > self.acked_op:
             self.marks.hit("recovered:in-flight")
+        durable = [frame for frame in self.written.frames if frame.is_done and not end.is_certain]
+        behind = (frame for frame in durable if frame.envelope.prev_local == end.prev_local)
+        self.given_up = next(behind, None)
         is_base = end.prev_local == recovered.superblock.base.prev_local
         if not self.written.accept(end.prev_local) and not is_base:
             raise Broken("the log ends with a frame that was never written to it")
