@@ -238,7 +238,7 @@ def abandon(directory: Directory, device: FileDevice | None) -> None:
 def _distrust(directory: Directory | None, device: Device | None) -> None:
     """Keep the lock until this process ends where the page cache may show what is not on disk."""
     if directory is not None and getattr(device, "is_buffered", False):
-        directory.withhold_release("a write failed on a buffered device")
+        directory.withhold_release("its engine has stopped on a buffered device")
 
 
 def _refusal(path: Path, error: OSError | sqlite3.OperationalError) -> DirectoryRefused:
