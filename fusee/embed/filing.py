@@ -62,8 +62,7 @@ class Filing:
         `on_savepoint` and `at_mark` are `Keeper`'s.
         A fork is not `is_ours`: it must not write (DR-7).
         """
-        self._core = core
-        self._is_ours = is_ours
+        self._core, self._is_ours = core, is_ours
         self._run_aside = run_here if stored.is_in_memory else surroundings.run_aside
         self.store = store = Keeper(
             stored.database,
@@ -86,6 +85,7 @@ class Filing:
         self._read, self._known_op = read, known_op
         self.slowing, self._marking = slowing, marking
         self.budget = Budget(core, surroundings.memory_bytes)
+        self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
         self._timer: asyncio.TimerHandle | None = None
@@ -172,7 +172,7 @@ class Filing:
         """Weigh some runs, or take some out of memory, and let the loop turn before the next."""
         if self._is_closed:
             return
-        if self.budget.go_on(RUNS_AT_ONCE):
+        if self.budget.go_on(self._leaving_max):
             self._loop.call_soon(self._make_room)
         elif self._timer is None and self._core.parking.wants_pass:
             self._plan()
