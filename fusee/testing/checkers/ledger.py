@@ -190,7 +190,7 @@ class Ledger:
 def _says(closed: Closed, outcome: Any) -> bool:
     """Whether what somebody was told is how a run ended: its value, or the text of an error."""
     if closed.status == Status.COMPLETED:
-        return bool(json.loads(closed.payload) == outcome)
+        return bool(json.loads(closed.payload or b"null") == outcome)
     if not isinstance(outcome, str):
         return False
     if closed.status != Status.FAILED:
