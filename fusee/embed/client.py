@@ -340,7 +340,7 @@ class Client:
     ) -> Any:
         """Wait for a run to end; return its value once that is durable."""
         found = await self._find(workflow_id, ordinal, goes_on=True)
-        key, ending = f"{workflow_id}/{found.ordinal}", self._end_of(found)
+        key, ending = f"{workflow_id}/{ordinal or found.ordinal}", self._end_of(found)
         del found  # Who waits must not keep a run in memory (PK-5).
         return outcome_of(key, await within(ending, timeout, workflow_id), codec)
 

@@ -318,3 +318,23 @@ async def test_a_thousand_continuations_cost_what_the_last_one_costs() -> None:
     (*few, few_bytes), (*many, many_bytes) = costs
     assert few == many
     assert many_bytes < few_bytes + 32, "only numbers have grown"
+
+
+@in_loop
+async def test_a_failure_reads_the_same_however_far_the_chain_was_when_it_was_asked_for() -> None:
+    @workflow
+    async def fails_later(ctx: Context, is_first: bool) -> None:
+        await ctx.wait_for(word)
+        if is_first:
+            return ctx.continue_as_new(False)
+        raise fusee.NonRetryable("no such order")
+
+    async with opened(fails_later) as world:
+        run = await world.engine.start(fails_later, "w", True)
+        early = asyncio.ensure_future(run.result())
+        for text in "ab":
+            await run.signal(word, text)
+
+        for result in (early, run.result()):
+            with pytest.raises(WorkflowFailed, match="run w/1 failed"):
+                await result
