@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import os
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import EngineStopped, NotPrimary
+from fusee.base.errors import EngineStopped
 from fusee.embed.assembly import Assemble, Assembly
 from fusee.embed.client import Client
 from fusee.embed.filing import Filing
+from fusee.embed.last_flush import flush_rest
 from fusee.embed.marking import Marking
 from fusee.embed.owner import serve
 from fusee.embed.programs import Registry, loader
@@ -50,8 +51,6 @@ LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
 RUNS_BACK_MAX = 50
 """How many runs of the store one iteration brings back, when the engine has been opened."""
-FLUSH_S_MIN = 0.5
-"""Closing waits half the drain for the disk, but at least so long; then the disk hangs."""
 
 
 class Life:
@@ -361,18 +360,7 @@ class Life:
         await self.runner.idle(drain_s / 2)
         for run in self.core.table.open_runs():
             keep_arrived(self.core, run)
-        await self._flush_rest(max(FLUSH_S_MIN, drain_s / 2))
-
-    async def _flush_rest(self, timeout_s: float) -> None:
-        """Write what is left. A disk that fails or hangs now must not keep close from returning."""
-        node = self.assembly.node
-        with suppress(EngineStopped, NotPrimary, TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                while node.uncommitted and node.stopped is None:
-                    if not node.flush():
-                        await self.here.committed(node.appended)
-        if node.stopped is None:
-            node.seal_if_idle()
+        await flush_rest(self.assembly.node, self.here, drain_s / 2)
 
     def _finish(self) -> None:
         """Release everything. Runs on every way out, does not wait, and leaves nothing undone."""

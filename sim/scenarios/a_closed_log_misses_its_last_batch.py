@@ -13,6 +13,10 @@ from sim.scenarios.play import Play
 def play(play: Play) -> None:
     play.app(Steps())
     play.live()
+    expect_sealed(play)
+
+
+def expect_sealed(play: Play) -> None:
     file, offset = play.device.batches[-1]
     play.disk.garble(file, offset // UNIT_SIZE, Random(1))
     try:

@@ -1,0 +1,6 @@
+DESCRIPTION = "A close gives up on its disk for time in which the application kept the loop (DR-1)."
+MODULE = "fusee.embed.last_flush"
+FRAGMENT = "WAITS = 20"
+INSTEAD = "WAITS = 1"
+LEVEL = "full"
+SCENARIO = "closing_outlasts_a_blocked_loop"
