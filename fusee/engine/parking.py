@@ -177,6 +177,8 @@ class Parking:
         if program is not None and program.woken:
             core.hold_woken(run, program)
             return
+        assert not run.inbox, "what has arrived would be lost (RS-8)"
+        assert not run.in_flight, "nobody would run its function again after a crash (RS-8)"
         self.wants_pass = True
         due_us = min((key.due_us for key in run.timers.values()), default=0)
         core.unload(run)
