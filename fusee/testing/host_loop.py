@@ -87,6 +87,8 @@ class HostLoop(WorkflowLoop):
         self._timers = _Timers(scheduler)
         super().__init__(self._timers)
         self.iterations = 0
+        self.paused_until_us = 0
+        """Until then nothing runs here."""
         self._scheduler = scheduler
         self._on_error = on_error
         self._on_iterated = on_iterated
@@ -118,6 +120,12 @@ class HostLoop(WorkflowLoop):
         return bool(self._soon) or self._due is not None
 
     def _iterate(self) -> None:
+        if self.paused_until_us > self._scheduler.now_us:
+            self._due = self._scheduler.at(self.paused_until_us, self._iterate)
+        else:
+            self._run_ready()
+
+    def _run_ready(self) -> None:
         self._due = None
         self.iterations += 1
         self.ready, self._soon = self._soon, self.ready

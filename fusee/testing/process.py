@@ -285,6 +285,7 @@ class Process:
             self._closing_now()
         try:
             self.point("iteration")
+            self.world.watcher.on_iterated(self)
             if self.is_idle:
                 self.world.watcher.on_idle(self)
             elif self.is_open and not self._closing.done() and self.engine.life.core.ready:

@@ -82,6 +82,9 @@ class Watcher:
     def on_damage_read(self, process: Process, file: int, unit: int) -> None:
         """A process asks for a unit that holds something else than was last written there."""
 
+    def on_iterated(self, process: Process) -> None:
+        """The loop of the process has gone round, whatever it did."""
+
     def on_turned(self, process: Process) -> None:
         """The process has had an iteration of turns, and there are more to come."""
 

@@ -22,8 +22,6 @@ class ThreadLoop(HostLoop):
 
     def __init__(self, *args: Any, delay_us: Callable[[], int]) -> None:
         super().__init__(*args)
-        self.paused_until_us = 0
-        """Until then nothing runs here."""
         self._delay_us = delay_us
         self._told_us = 0
 
@@ -45,13 +43,7 @@ class ThreadLoop(HostLoop):
         """Run what is ready, without waiting for its time: somebody stands still meanwhile."""
         if self._due is not None:
             self._due.cancel()
-        super()._iterate()
-
-    def _iterate(self) -> None:
-        if self.paused_until_us > self._scheduler.now_us:
-            self._due = self._scheduler.at(self.paused_until_us, self._iterate)
-        else:
-            super()._iterate()
+        self._run_ready()
 
 
 class NodeLoop(ThreadLoop):

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 FAMILIES: Final = (
     "crash", "flush-fail", "garbage", "damage", "evict", "clock", "slow", "ties", "close",
+    "stall",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 
@@ -30,6 +31,8 @@ class Weather:
     closings: int = 0
     """How often the process is closed in order, in the middle of its work."""
     settings: Settings = field(default_factory=Settings)
+    stall: float = 0.0
+    """How often the loop stands still between two iterations."""
 
 
 def draw_weather(random: Random, without: frozenset[str]) -> Weather:
@@ -77,4 +80,5 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
             park_after_s=random.choice([5.0, 0.3, 0.002]),
             memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
         ),
+        random.choice([0.005, 0.1]) if family("stall") else 0.0,
     )

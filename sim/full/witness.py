@@ -33,6 +33,7 @@ DOOMED: Final = 0.5
 """How often a process dies between a large batch and the next one."""
 EVICTED_AT_WORK: Final = 0.01
 """How often runs leave memory while others wait for their turn."""
+STALLS_US: Final = (2_000, 300_000, 3_000_000)
 REBUILT: Final = 0.001
 """How often an idle engine is held against one that is built from the whole log: once a seed."""
 
@@ -163,6 +164,14 @@ class Witness(Watcher):
             return
         if self._weather.chances and self._random.random() < DOOMED:
             plan.doomed = "before-write"
+
+    def on_iterated(self, process: Process) -> None:
+        """Let the application keep its loop: timers, calls and outcomes then come all at once."""
+        stall, random = self._weather.stall, self._random
+        if stall and process.loop.has_ready and random.random() < stall:
+            self.world.marks.hit("fault:stall")
+            longest_us = random.choice(STALLS_US)
+            process.loop.paused_until_us = self.world.now_us + random.randrange(longest_us)
 
     def on_turned(self, process: Process) -> None:
         """Let runs leave memory in the middle of things: what waits for its turn must be kept."""

@@ -43,7 +43,7 @@ MARKS: Final = (
     "fault:close", "fault:clock", "fault:clock-back", "check:rebuilt", "check:unread",
     "refusal:AlreadyRunning", "refusal:AlreadyFinished", "refusal:WorkflowFinished",
     "mode:inline", "mode:thread", "mode:buffered", "refused-to-open",
-    "run:only-stored", "log:let-go",
+    "run:only-stored", "log:let-go", "fault:stall",
     *HAPPENINGS, "step:timed-out",
 )  # fmt: skip
 HEALED_S: Final = 400_000.0
@@ -123,7 +123,7 @@ class Seed:
             await self.world.sleep(1.0)
         await closing
         self.world.heal()
-        self.weather.damage = self.weather.evict = 0.0
+        self.weather.damage = self.weather.evict = self.weather.stall = 0.0
         self.weather.clock_us = 0
         self.world.wall_offset_us = max(0, self.world.wall_offset_us)
         for client in work:
