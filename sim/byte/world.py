@@ -71,6 +71,7 @@ class World:
         self.submitter = HeldSubmitter(self.device)
         self.log: FileLog | None = None
         self._before = self.disk
+        self._seq_floor = 0
         self.crash = stream(seed, "crash")
         self.time = stream(seed, "time")
         self._open = stream(seed, "open")
@@ -236,6 +237,7 @@ class World:
         self.acked_op = end.op
         self.disk.settle()
         self.log = recovered.log
+        self._seq_floor = recovered.superblock.seq_floor
         self.promise()
         self.counters["recoveries"] += 1
         self._note_device()
@@ -256,7 +258,11 @@ class World:
     ) -> list[str]:
         stored = expected.stored
         seq_max = self.written.seq_max
-        is_back = stored is not None and stored.sequence < self.promised_sequence
+        # Once it has gone back, two updates may have one sequence number.
+        is_back = stored is not None and (
+            stored.sequence < self.promised_sequence
+            or stored.superblock.seq_floor < self._seq_floor
+        )
         if is_back and self.plan.is_beyond:
             # The superblock went back, and nobody can know what was written since.
             seq_max = 0
