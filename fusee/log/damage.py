@@ -14,6 +14,7 @@ import msgspec
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE, FRAME_BYTES_MAX, WRITES_IN_FLIGHT_MAX
 from fusee.log.batch import HEADER_SIZE, BadBatch, BatchFault, decode_header
+from fusee.log.bracket import begins_write
 from fusee.log.ending import EndClass, Place
 from fusee.log.frame import (
     ENVELOPE_SIZE,
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
 SEARCH_BYTES = FRAME_BYTES_MAX * (1 + WRITES_IN_FLIGHT_MAX)
 """How far a witness may lie: behind the longest frame and all that were in flight with it."""
 
+DISOWNED = "a later boot had written another frame before this one"
+
 _NEWER_FORMAT = {FrameFault.OTHER_FORMAT, FrameFault.UNKNOWN_KIND, FrameFault.UNKNOWN_FLAGS}
 NEWER_BATCH = {BatchFault.OTHER_FORMAT, BatchFault.UNKNOWN_KIND, BatchFault.UNKNOWN_FLAGS}
 """What a build finds in a batch of a later one."""
@@ -60,6 +63,8 @@ class Finding(msgspec.Struct, frozen=True):
     identity: BatchId | None = None
     envelope: Envelope | None = None
     """Where it is whole and continues the chain."""
+    disowns_last: bool = False
+    """A later boot wrote here, behind another frame than the last accepted one (S-18)."""
 
     @property
     def has_older_unit(self) -> bool:
@@ -82,6 +87,8 @@ def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]
     if evidence.witness is not None:
         text = f"{finding.reason}; a later frame proves that the batch had been durable"
         return EndClass.FAULTY, 6, text
+    if finding.disowns_last:
+        return EndClass.FAULTY, 6, DISOWNED
     may_be_seal = finding.identity is None and not finding.has_older_unit
     if evidence.next_batch is not None and may_be_seal:
         # A frame goes out when the one before it is durable: that batch, too, was perhaps
@@ -110,7 +117,10 @@ def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
         return Finding(1, "never written")
     envelope = _envelope(contents[0], head, window, offset, chain) if head.is_first else None
     if envelope is not None and not chain.is_continued_by(envelope):
-        return Finding(7, "a frame of an earlier life of the file, or of a boot that crashed")
+        # The first frame of a segment may follow any frame; others follow the one before them.
+        is_later = offset > DATA_START and envelope.boot_count > chain.boot_count
+        reason = "a frame of an earlier life of the file, or of a boot that crashed"
+        return Finding(7, reason, disowns_last=is_later and begins_write(envelope))
     if envelope is None:
         if _is_torn(tags, first_unit, window.file_key, expected_seq):
             return Finding(3, "torn: unreadable header beside a unit that was never written")

@@ -21,7 +21,7 @@ from fusee.log.batch import BadBatch
 from fusee.log.bracket import begins_write
 from fusee.log.chain import Chain, frame_at
 from fusee.log.content import FramePlace, Stretch
-from fusee.log.damage import find_cause, later_envelopes
+from fusee.log.damage import DISOWNED, find_cause, later_envelopes
 from fusee.log.ending import EndClass, LogEnd, Place
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
 from fusee.log.scan import load_headers
@@ -118,6 +118,8 @@ class MemberScan:
                 return None
         chain.op = self.content.log.head.op
         finding, index, offset = self._find_cause()
+        if finding.disowns_last:
+            raise Unclear(DISOWNED)
         envelope, is_torn = finding.envelope, finding.has_older_unit
         later = None
         if is_torn or envelope is None:

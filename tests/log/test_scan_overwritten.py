@@ -1,0 +1,39 @@
+"""S-18: a frame that was given up and written over comes back whole, and that is noticed."""
+
+from __future__ import annotations
+
+import pytest
+
+from fusee.base.limits import BLOCK_SIZE
+from fusee.io.member import MemberBarred
+from fusee.log.tags import BLOCK_UNITS
+from tests.support.damage import Written, lost
+from tests.support.members import MemberLog, member_device
+
+
+def test_a_lone_log_does_not_end_at_a_frame_that_came_back():
+    log = Written()
+    log.before = log.device.copy()
+    log.garble_unit(0)
+    second = log.reopen()
+    second.append(200)
+    second.append(200)
+
+    log.lose_unit(*range(BLOCK_UNITS))
+
+    assert "another frame" in str(lost(log))
+
+
+def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back():
+    device = member_device()
+    MemberLog(device).write(3)
+    file, offset, _ = device.writes[-1]
+    block = slice(offset, offset + BLOCK_SIZE)
+    given_up = bytes(device.content[file][block])
+    device.garble(file, offset)
+    MemberLog(device).write(size=200)
+
+    device.content[file][block] = given_up
+
+    with pytest.raises(MemberBarred, match="another frame"):
+        MemberLog(device)
