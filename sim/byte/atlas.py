@@ -170,7 +170,12 @@ class Atlas:
         else:
             offset = int(random.random() * (size // BLOCK_SIZE)) * BLOCK_SIZE
         offset = max(0, min(offset, size - UNIT_SIZE))
-        if offset != frame.offset or target != name:
+        # From the next block a misread would bring the last frame back after it was written over,
+        # and where nothing follows it no log can tell.
+        is_last = not any(
+            later.is_done for later in written.frames[written.frames.index(frame) + 1 :]
+        )
+        if target != name or abs(offset - frame.offset) not in (0, BLOCK_SIZE * is_last):
             self.disk.misdirect(target, offset, frame.data)
         return "misdirected"
 
