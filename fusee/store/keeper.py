@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 RETRY_S = 1.0
+LOAD_S = 0.05
+"""The log of a group says nothing while it asks its disk. So soon it is asked again."""
 SAVEPOINT_BYTES = 32 * MIB
 SAVEPOINT_S = 10.0
 """A savepoint is a flush beside those of the log. Until there is one the log keeps its segments."""
@@ -80,6 +82,8 @@ class Keeper:
 
     _mark_by_ns: int | None = None
     """By then there is a checkpoint that another replica waits for."""
+    _is_loading = False
+    """The log did not have the next batch at hand."""
     _is_given_up = False
     """What a transaction still brings would be taken for news of the next store."""
 
@@ -226,8 +230,11 @@ class Keeper:
             return
         if self.failure is not None:
             delay_s = RETRY_S
+        elif self._is_loading:
+            delay_s = LOAD_S
         elif self._fed_op > self._taken_op:
-            is_urgent = self._waiting or self._queue_bytes >= STORE_TRANSACTION_BYTES
+            is_enough = self.bytes_behind >= STORE_TRANSACTION_BYTES
+            is_urgent = self._waiting or is_enough or self.is_behind
             delay_s = 0.0 if is_urgent else pace_s(self._database.changed_rows)
         elif self._mark_by_ns is not None:
             delay_s = max(0.0, (self._mark_by_ns - self._monotonic_ns()) / 1e9)
@@ -286,6 +293,7 @@ class Keeper:
         except (OSError, AcknowledgedDataLost) as error:
             self._failed(_Done((), False, False, error))
         else:
+            self._is_loading = not found
             self._put_back([batch for batch in found if batch.op <= self._fed_op])
 
     def _put_back(self, batches: Sequence[Batch]) -> None:

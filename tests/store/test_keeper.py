@@ -41,6 +41,7 @@ class Kept:
         self.marks: list[int] = []
         self.scrubbed: list[int] = []
         self.reads = 0
+        self.is_loading = False
         self.read_error: Exception | None = None
         loop = HostLoop(self.scheduler, pytest.fail, lambda: None)
         opened = open_database(self.disk, GROUP_ID, base_op=0)
@@ -67,7 +68,7 @@ class Kept:
         self.reads += 1
         if self.read_error is not None:
             raise self.read_error
-        return self.log.batches[from_op - 1 : from_op + 1]
+        return () if self.is_loading else self.log.batches[from_op - 1 : from_op + 1]
 
     def feed_run(self, name: str, size_bytes: int = 1) -> None:
         self.log.start(name)
@@ -224,6 +225,43 @@ def test_what_finds_no_room_in_the_queue_is_read_from_the_log() -> None:
     kept.feed_run("last")
     kept.run_for(1)
     assert kept.keeper.index.applied_op == 10
+
+
+def test_what_is_read_from_the_log_has_gathered_long_enough() -> None:
+    kept = Kept()
+    for n in range(12):
+        kept.feed_run(f"{n}", STORE_QUEUE_BYTES_MAX // 8)
+
+    kept.run_for(PACE_S / 2)
+
+    assert kept.keeper.index.applied_op == 12
+
+
+def test_a_log_that_has_to_load_is_asked_again_soon_but_not_all_the_time() -> None:
+    kept = Kept()
+    kept.is_loading = True
+    for n in range(8):
+        kept.feed_run(f"{n}", STORE_QUEUE_BYTES_MAX // 8)
+    kept.keeper.when_applied(8, lambda error: None)
+    kept.run_for(PACE_S)
+    assert 0 < kept.reads < 10
+
+    kept.is_loading = False
+    kept.run_for(PACE_S / 2)
+
+    assert kept.keeper.index.applied_op == 8
+
+
+def test_nothing_gathers_while_new_work_waits_for_the_store() -> None:
+    slow_s = STORE_BEHIND_S_MAX + 1
+    kept = Kept(apply_us=int(slow_s * 1e6))
+    kept.feed_run("a")
+    kept.run_for(1.5 * PACE_S)
+    kept.feed_run("b")
+
+    kept.run_for(2 * slow_s)
+
+    assert not kept.keeper.is_behind
 
 
 @pytest.mark.parametrize("error", [OSError(24, "Too many open files"), AcknowledgedDataLost("")])
