@@ -120,9 +120,9 @@ class ReplicaStore:
 
     def come_to_mark(self, state: StoreState) -> tuple[int, Checkpoint]:
         """Any thread: the store stands at a mark. Return what the node is to be told."""
-        checkpoint = checkpoint_at(state)
-        self.shelf.come_to_mark(checkpoint, self._op)
-        return self._op, checkpoint
+        checkpoint, store_op = checkpoint_at(state), self._op  # It may be exchanged meanwhile.
+        self.shelf.come_to_mark(checkpoint, store_op)
+        return store_op, checkpoint
 
     # ------------------------------------------------------------ another one
 
