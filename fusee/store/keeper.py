@@ -80,6 +80,7 @@ class _Done(NamedTuple):
 class Keeper:
     """Implements `engine.index.RunStore`."""
 
+    queue_bytes_max = STORE_QUEUE_BYTES_MAX
     _mark_by_ns: int | None = None
     """By then there is a checkpoint that another replica waits for."""
     _is_loading = False
@@ -152,7 +153,7 @@ class Keeper:
             if batch.kind == BatchKind.CHECKPOINT_MARK:
                 self.marked_bytes = self.fed_bytes
             is_next = batch.op == self._taken_op + len(self._queue) + 1
-            if is_next and self._queue_bytes + size_bytes <= STORE_QUEUE_BYTES_MAX:
+            if is_next and self._queue_bytes + size_bytes <= self.queue_bytes_max:
                 self._queue.append(batch)
                 self._queue_bytes += size_bytes
         self._plan()
@@ -283,6 +284,7 @@ class Keeper:
             if batch.kind == BatchKind.CHECKPOINT_MARK:
                 break
         self._taken_op += len(batches)
+        assert self._taken_op <= self._fed_op, "the store is never ahead of the run table (RS-1)"
         self._queue_bytes -= size_bytes
         return batches
 

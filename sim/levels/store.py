@@ -12,6 +12,7 @@ import sqlite3
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from fusee.base.limits import STORE_QUEUE_BYTES_MAX
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.testing.device import PowerLost
 from fusee.testing.marks import Marks
@@ -44,6 +45,8 @@ MARKS: Final = (
 )
 WORK: Final = {"batches": 20, "lives": 3}
 EVENTS_MAX: Final = 1 << 20
+QUEUES_BYTES: Final = (0, 2_000, STORE_QUEUE_BYTES_MAX)
+"""What finds no room in the queue is read from the log."""
 HOUR_US: Final = 3_600_000_000
 CHANGES: Final[tuple[Changes, ...]] = (
     {"Total": Attribute(AttributeKind.NUMBER, 0.5)},
@@ -79,7 +82,7 @@ class _Run:
     """One seed."""
 
     def __init__(self, seed: int, options: Options) -> None:
-        self.world = StoreWorld()
+        self.world = StoreWorld(stream(seed, "queue").choice(QUEUES_BYTES))
         self.trace = Trace()
         self.marks = Marks()
         self._options = options
@@ -94,6 +97,8 @@ class _Run:
             if random.random() < 0.3:
                 self.world.commit(is_mark=random.random() < 0.2)
                 self._note("batch", len(self.world.log.batches))
+            elif random.random() < 0.05:
+                self.world.log.seal()  # The store hears of it with the next one.
             if random.random() < 0.2:
                 self.world.run_for(random.choice((100, 30_000, 200_000, 15_000_000)))
             if isinstance(self.world.keeper.failure, PowerLost):

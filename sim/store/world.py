@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import DirectoryRefused
+from fusee.base.limits import STORE_QUEUE_BYTES_MAX
 from fusee.store.keeper import Keeper
 from fusee.store.opening import doubt, open_database
 from fusee.store.reader import Reader
@@ -54,7 +55,8 @@ class Countdown:
 class StoreWorld:
     """One store, one log, one life after the other. `time` is in microseconds."""
 
-    def __init__(self) -> None:
+    def __init__(self, queue_bytes_max: int = STORE_QUEUE_BYTES_MAX) -> None:
+        self._queue_bytes_max = queue_bytes_max
         self.log = RunLog()
         self.disk = StoreDisk(self._before)
         self.base_op = 0
@@ -91,6 +93,7 @@ class StoreWorld:
             read=self._read,
             on_savepoint=self._let_go,
         )
+        self.keeper.queue_bytes_max = self._queue_bytes_max
         self.keeper.feed(batches[op:])
 
     def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
@@ -143,12 +146,11 @@ class StoreWorld:
 
     def commit(self, *, is_mark: bool = False) -> None:
         """Write what was added to the log, and feed the store with it."""
-        known = len(self.log.batches)
         if is_mark:
             self.log.mark()
         else:
             self.log.seal()
-        self.keeper.feed(self.log.batches[known:])
+        self.keeper.feed(self.log.batches[self.keeper.fed_op :])
 
     # ------------------------------------------------------------ what must hold
 
