@@ -12,6 +12,7 @@ import msgspec
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import BadBatch, Batch, decode_batch
+from fusee.log.bracket import begins_write
 from fusee.log.frame import (
     BadFrame,
     Envelope,
@@ -77,6 +78,15 @@ class Chain:
         if envelope.boot_count == self.boot_count:
             return envelope.local_seq == self.local_seq + 1
         return envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
+
+    def is_disowned_by(self, envelope: Envelope, offset: int) -> bool:
+        """Whether a later boot wrote the frame that lies next behind another last one (S-18).
+
+        The first frame of a segment may follow any frame; others follow the one before them.
+        """
+        is_later = envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
+        follows_another = offset > DATA_START and envelope.prev_local != self.prev_local
+        return is_later and follows_another and begins_write(envelope)
 
     def accept(self, envelope: Envelope, batch: Batch | None) -> None:
         """Move on to a frame that continues the chain."""
@@ -206,6 +216,9 @@ class Walk:
         """
         frame = next_frame(self.window, self.offset, self.chain)
         if frame is None and self.index + 1 < len(self.windows):
+            here = frame_at(self.window, self.offset)
+            if here is not None and self.chain.is_disowned_by(here[0], self.offset):
+                return None  # What goes on in the next segment was given up, too.
             frame = next_frame(self.windows[self.index + 1], DATA_START, self.chain)
             if frame is not None:
                 self.index += 1

@@ -14,7 +14,6 @@ import msgspec
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE, FRAME_BYTES_MAX, WRITES_IN_FLIGHT_MAX
 from fusee.log.batch import HEADER_SIZE, BadBatch, BatchFault, decode_header
-from fusee.log.bracket import begins_write
 from fusee.log.ending import EndClass, Place
 from fusee.log.frame import (
     ENVELOPE_SIZE,
@@ -117,10 +116,8 @@ def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
         return Finding(1, "never written")
     envelope = _envelope(contents[0], head, window, offset, chain) if head.is_first else None
     if envelope is not None and not chain.is_continued_by(envelope):
-        # The first frame of a segment may follow any frame; others follow the one before them.
-        is_later = offset > DATA_START and envelope.boot_count > chain.boot_count
         reason = "a frame of an earlier life of the file, or of a boot that crashed"
-        return Finding(7, reason, disowns_last=is_later and begins_write(envelope))
+        return Finding(7, reason, disowns_last=chain.is_disowned_by(envelope, offset))
     if envelope is None:
         if _is_torn(tags, first_unit, window.file_key, expected_seq):
             return Finding(3, "torn: unreadable header beside a unit that was never written")

@@ -116,10 +116,10 @@ class MemberScan:
                 self._go_to(index, offset)
                 self._take(*found)
                 return None
+            if found is not None and chain.is_disowned_by(found[0], offset):
+                raise Unclear(DISOWNED)
         chain.op = self.content.log.head.op
         finding, index, offset = self._find_cause()
-        if finding.disowns_last:
-            raise Unclear(DISOWNED)
         envelope, is_torn = finding.envelope, finding.has_older_unit
         later = None
         if is_torn or envelope is None:

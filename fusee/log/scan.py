@@ -151,7 +151,7 @@ class LogScan:
         chain, windows, index, offset = walk.chain, walk.windows, walk.index, walk.offset
         found_index, found_offset = index, offset
         finding = find_cause(windows[index], offset, chain)
-        if finding.has_older_unit and index + 1 < len(windows):
+        if finding.has_older_unit and not finding.disowns_last and index + 1 < len(windows):
             # The frame may not have fitted here; then it is the next segment's first.
             first = find_cause(windows[index + 1], DATA_START, chain)
             if not first.has_older_unit or (finding.case == 1 and first.case in (2, 3)):

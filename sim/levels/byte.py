@@ -18,6 +18,7 @@ from fusee.testing.device import PowerLost
 from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.seeds import stream
 from sim.byte.atlas import Atlas
+from sim.byte.comeback import bring_back
 from sim.byte.marks import MARKS
 from sim.byte.plan import FAMILIES, draw_plan
 from sim.byte.repairs import cut_repair
@@ -123,6 +124,7 @@ class Run:
             for _ in range(steps):
                 world.t_us += 1 + int(world.time.expovariate(1 / _STEP_US_MEAN))
                 self._worker.step()
+                bring_back(world)
                 if random.random() < clones:
                     world.recover_clone()
         except PowerLost:

@@ -1,0 +1,39 @@
+"""A frame that was given up comes back from under the one that replaced it, on a copy of the disk.
+
+Only while a frame lies right behind it: without one, no log could tell (S-18).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
+from fusee.testing.checkers.recoverable import forecast
+from fusee.testing.device import SimDevice
+from sim.byte.submitter import HeldSubmitter
+from sim.byte.world import Broken
+
+if TYPE_CHECKING:
+    from sim.byte.world import World
+
+
+def bring_back(world: World) -> None:
+    """Raise `Broken` if the log opens with it."""
+    old = world.given_up
+    if old is None or world.plan.is_beyond or not world.written.frames:
+        return
+    last = world.written.frames[-1]
+    if not last.is_done or (last.segment, last.offset) != (old.segment, old.offset + len(old.data)):
+        return
+    world.given_up = None
+    disk = world.disk.clone()
+    file = next(file for file in disk.names.values() if file.number == last.file)
+    if forecast(disk, world.written).op_min < world.acked_op or last.damaged_units(file):
+        return
+    file.put(old.offset, old.data)
+    device = SimDevice(disk)
+    try:
+        world.open_on(device, HeldSubmitter(device), [])
+    except (AcknowledgedDataLost, DirectoryRefused):
+        return
+    raise Broken(f"a frame that was written over came back at byte {old.offset}, and counts")
