@@ -227,7 +227,7 @@ class World:
             self.marks.hit("recovered:in-flight")
         durable = [frame for frame in self.written.frames if frame.is_done and not end.is_certain]
         behind = (frame for frame in durable if frame.envelope.prev_local == end.prev_local)
-        self.given_up = next(behind, None)
+        self.given_up = next((one for one in behind if one.segment == end.place.segment), None)
         is_base = end.prev_local == recovered.superblock.base.prev_local
         if not self.written.accept(end.prev_local) and not is_base:
             raise Broken("the log ends with a frame that was never written to it")
