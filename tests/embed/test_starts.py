@@ -270,11 +270,11 @@ async def test_unknown_workflows_are_refused_and_the_known_ones_named() -> None:
         with pytest.raises(UnknownWorkflow, match="waits@9 is not registered .registered: 1."):
             await world.engine.options(version="9").start(waits, "w")
         with pytest.raises(TypeError, match=r"decorated with @fusee\.workflow"):
-            await world.engine.start(test_unknown_workflows_are_refused, "w")  # type: ignore[arg-type]
+            await world.engine.start(no_workflow, "w")  # type: ignore[arg-type]
         assert world.log == []
 
 
-def test_unknown_workflows_are_refused() -> None:
+def no_workflow() -> None:
     """Stands for a function that is no workflow."""
 
 
