@@ -6,12 +6,13 @@ from typing import Final
 
 from fusee.log import superblock as sb
 
+# The first that fits counts: case 8 and a bracket say, too, that the superblock is older.
 _REFUSALS: Final = (
     ("read again", "refused:read-again"),
     ("reports errors", "refused:unreadable"),
     ("case 8", "refused:case-8"),
-    ("superblock is older", "refused:superblock-older"),
     ("install bracket", "refused:install-bracket"),
+    ("superblock is older", "refused:superblock-older"),
     ("later build", "refused:later-build"),
     ("belongs to another place", "refused:foreign"),
     ("holds another batch", "refused:mixed"),
@@ -27,7 +28,7 @@ _REFUSALS: Final = (
 
 def refusal_mark(error: Exception) -> str:
     """Return which row of the product's table refused, by the words it promises."""
-    if isinstance(error, sb.SuperblockRefused):
+    if isinstance(error, sb.SuperblockRefused) and "case 8" not in str(error):
         return f"refused:superblock-{error.fault}"
     for words, mark in _REFUSALS:
         if words in str(error):
