@@ -171,6 +171,8 @@ class MemberScan:
         """Classify the place where no frame goes on, or the start of the next segment."""
         windows, index, offset = self._windows, self._index, self._offset
         finding = find_cause(windows[index], offset, self._chain)
+        if finding.disowns_last:
+            raise Unclear(DISOWNED)
         if finding.has_older_unit and index + 1 < len(windows):
             # The frame may not have fitted here; then it is the next segment's first.
             first = find_cause(windows[index + 1], DATA_START, self._chain)

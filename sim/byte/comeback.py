@@ -1,6 +1,6 @@
 """A frame that was given up comes back from under the one that replaced it, on a copy of the disk.
 
-Only while a frame lies right behind it: without one, no log could tell (S-18).
+Only while a frame lies right behind it: that is what a scan tells it by (S-18).
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.base.limits import BLOCK_SIZE
+from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.io.member import MemberBarred
 from fusee.log.tags import BLOCK_UNITS
 from tests.support.damage import Written, lost
@@ -24,7 +24,8 @@ def test_a_lone_log_does_not_end_at_a_frame_that_came_back():
     assert "another frame" in str(lost(log))
 
 
-def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back():
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back(is_damaged: bool):
     device = member_device()
     MemberLog(device).write(3)
     file, offset, _ = device.writes[-1]
@@ -34,6 +35,8 @@ def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back():
     MemberLog(device).write(size=200)
 
     device.content[file][block] = given_up
+    if is_damaged:
+        device.garble(file, block.stop + UNIT_SIZE)
 
     with pytest.raises(MemberBarred, match="another frame"):
         MemberLog(device)
