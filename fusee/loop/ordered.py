@@ -92,7 +92,10 @@ def check_ordered_set() -> None:
         main = loop.create_task(probe(seen))
         loop.run_until_idle()
         if not main.done() or seen != sorted(seen) or len(seen) != _PROBES:
-            raise RuntimeError(f"asyncio on this Python has no fixed order: {probe.__name__}")
+            raise RuntimeError(
+                f"asyncio on this Python has no fixed order ({probe.__name__}); Fusee runs on"
+                " CPython 3.11, 3.12 and 3.13"
+            )
         main.result()
         loop.close()
 
