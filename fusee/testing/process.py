@@ -252,6 +252,8 @@ class Process:
                 return  # It is being taken apart.
             if self.device.failure is None:
                 self.world.on_error(f"life {self.number} ended by {error!r}", error)
+                if not self.has_opened:
+                    self.refusal = error  # Each life after this one would end the same way.
         self.is_open = False
         self.is_alive = False
         self.world.on_exit(self)

@@ -9,7 +9,11 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
+from fusee.embed.programs import Registry
+from fusee.log.segment import SegmentSizes
 from fusee.testing import Faults, Simulator
+from fusee.testing.plan import Peace
+from fusee.testing.world import Settings, Stuck, World
 
 rounds: Counter[str] = Counter()
 beat = Signal[int]("beat")
@@ -126,3 +130,14 @@ def test_a_client_that_the_scenario_leaves_behind_ends_with_it() -> None:
 
     assert Simulator([hears]).run(scenario) == 3
     assert unwound == ["beats"]
+
+
+def test_an_engine_that_cannot_open_on_a_sound_disk_is_not_started_for_ever():
+    impossible = Settings(sizes=SegmentSizes(1, 1))
+    world = World(1, lambda: Registry([hears]), plan=Peace(), settings=impossible, events_max=500)
+
+    with pytest.raises(Stuck):
+        world.run(world.serving())
+    world.abandon()
+
+    assert world.lives == len(world.bugs) == 1
