@@ -5,7 +5,7 @@ from __future__ import annotations
 from traceback import format_exception
 from typing import TYPE_CHECKING
 
-from fusee.testing.outcome import Stuck, Verdict
+from fusee.testing.outcome import Endless, Stuck, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,3 +25,11 @@ def judge(
         text = f"{type(error).__name__}: {error}"
         return Verdict.CRASHED, (text, "".join(format_exception(error)[-6:]))
     return Verdict.CLEAN, ()
+
+
+def is_cut_short(stuck: Stuck, asked_events: int, usual_events: int) -> bool:
+    """Tell whether a seed only ended early, as it was asked to.
+
+    Were that a failure, each seed that is stuck would shrink to its first event.
+    """
+    return isinstance(stuck, Endless) and asked_events < usual_events

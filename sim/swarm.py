@@ -73,7 +73,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--jobs", type=int, default=os.cpu_count() or 1, help="worker processes; default: cores")
     add("--bug", metavar="NAME", help="put a deliberate bug in; see python -m sim.bugs --list")
     add("--without", action="append", default=[], metavar="FAMILY,...", help="without these faults")
-    add("--events", type=int, metavar="N", help="end each seed's first phase after N events")
+    add("--events", type=int, metavar="N", help="cut each seed short after N events")
     add("--clients", type=int, metavar="N", help="at most N clients")
     add("--failures", type=int, default=1, metavar="N", help="stop after N failing seeds")
     add("--recheck", type=int, default=100, metavar="N", help="run every Nth seed twice; 0: none")

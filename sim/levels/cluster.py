@@ -23,6 +23,7 @@ from sim.cluster.group import WholeGroup
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
 from sim.full.happened import HAPPENINGS, happened
+from sim.judging import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.programs import Author
 
@@ -49,6 +50,7 @@ MARKS: Final = (
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
+EVENTS_MAX: Final = 1_000_000
 POLL_S: Final = 0.1
 CALLS: Final = 50
 LONG_MS: Final = 1_500
@@ -61,7 +63,7 @@ class Options:
     """What a campaign may take away from a seed."""
 
     without: frozenset[str] = frozenset()
-    events_max: int = 1_000_000
+    events_max: int = EVENTS_MAX
     clients_max: int = 4
 
 
@@ -109,6 +111,7 @@ class Seed:
 
     def __init__(self, seed: int, options: Options) -> None:
         self.seed = seed
+        self.options = options
         weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
 
         def make_plan(slot: int) -> RandomPlan:
@@ -188,7 +191,8 @@ class Seed:
             self.world.run(self.story())
             group.check()
         except Stuck as stuck:
-            verdict, violations = Verdict.STUCK, [f"{stuck}: {group.describe()}"]
+            if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
+                verdict, violations = Verdict.STUCK, [f"{stuck}: {group.describe()}"]
         except Exception as error:
             verdict, violations = Verdict.CRASHED, [f"{type(error).__name__}: {error}"]
             where += traceback.format_exception(error)[-TRACEBACK_LINES:]
