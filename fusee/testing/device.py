@@ -113,7 +113,7 @@ class SimDevice:
         """Faults that were set and have happened."""
         self.lies = 0
         """How many writes were reported as done and are not where they belong."""
-        self._watcher = watcher
+        self.watcher = watcher
         self._flush_ns = flush_ns
         self._buffer = bytearray(BLOCK_SIZE)
         self._cache: dict[tuple[int, int], bytes] = {}
@@ -226,8 +226,8 @@ class SimDevice:
         assert offset + len(data) <= len(platter.image), "a write never grows a file"
         write = InFlight(file, platter, offset, bytes(data))
         self.in_flight.append(write)
-        if self._watcher is not None:
-            self._watcher.began(write)
+        if self.watcher is not None:
+            self.watcher.began(write)
         return write
 
     def complete(self, write: InFlight) -> None:
@@ -240,8 +240,8 @@ class SimDevice:
         if call == self._fail_at:
             self._fail_write(write)
         self.in_flight.remove(write)
-        if self._watcher is not None:
-            self._watcher.completed(write)
+        if self.watcher is not None:
+            self.watcher.completed(write)
         write.file.put(write.offset, write.data)
         if call in self._lose_at:
             self.done.append("lost-write")
@@ -296,8 +296,8 @@ class SimDevice:
         """Make a whole file appear. A crash leaves the old state or the new, never a mixture."""
         content = bytearray().join(chunks)
         self._check_writable()
-        if self._watcher is not None:
-            self._watcher.creating(file, bytes(content))
+        if self.watcher is not None:
+            self.watcher.creating(file, bytes(content))
         random = self._crash_random
         try:
             call = self._count("create")
@@ -315,15 +315,15 @@ class SimDevice:
     def _appear(self, file: str, content: bytearray) -> None:
         self.disk.names.pop(file + UNFINISHED, None)
         made = self.disk.add(file, content)
-        if self._watcher is not None:
-            self._watcher.created(file, made)
+        if self.watcher is not None:
+            self.watcher.created(file, made)
 
     def rename(self, old: str, new: str) -> None:
         """Rename durably, replacing `new`; a crash leaves the one name or the other."""
         self._check_writable()
         names = self.disk.names
-        if self._watcher is not None:
-            self._watcher.renaming(old, new, names[old])
+        if self.watcher is not None:
+            self.watcher.renaming(old, new, names[old])
         try:
             call = self._count("rename")
         except PowerLost:

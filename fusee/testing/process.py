@@ -54,7 +54,7 @@ class ProcessClock:
 
     def wall_us(self) -> int:
         """Return the machine's wall clock."""
-        return self._scheduler.now_us + self._world.wall_offset_us
+        return self._world.wall_us()
 
     def monotonic_ns(self) -> int:
         """Return the time since the world began."""

@@ -25,7 +25,7 @@ from fusee.testing.marks import Marks
 from fusee.testing.outcome import Endless, Stuck
 from fusee.testing.plan import FaultPlan, Peace
 from fusee.testing.process import Process
-from fusee.testing.scheduler import Scheduler
+from fusee.testing.scheduler import START_US, Scheduler
 from fusee.testing.seeds import stream
 from fusee.testing.store_disk import StoreDisks
 from fusee.testing.trace import Trace, moment
@@ -65,6 +65,7 @@ class Settings:
     restart_us_max: int = 1_000_000
     latency_us_max: int = 300
     shuffles_ties: bool = False
+    drift_ppm: int = 0
 
 
 class Watcher:
@@ -150,6 +151,12 @@ class World:
     def now_us(self) -> int:
         """The true time."""
         return self.scheduler.now_us
+
+    def wall_us(self) -> int:
+        """Return what the wall clock of this machine says."""
+        now_us = self.scheduler.now_us
+        drift_us = (now_us - START_US) * self.settings.drift_ppm // 1_000_000
+        return now_us + drift_us + self.wall_offset_us
 
     def run(self, scenario: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine outside to its end, and with it whatever happens meanwhile."""

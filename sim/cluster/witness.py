@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.limits import SHARD_COUNT
 from fusee.engine.commitlog import Following
-from fusee.engine.recovery import Recovery
 from fusee.log.segment import DATA_START, segment_number
 from fusee.testing.checkers.deposed import not_as_rebuilt
 from fusee.testing.checkers.leftover import leftover_timers
-from fusee.testing.checkers.rebuilt import compare
+from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
 
@@ -139,10 +137,7 @@ class Witness(Watcher):
         core, roles = process.engine.life.core, process.member.roles
         if not roles.leads:
             return not_as_rebuilt(core, self.decided[: roles.folded_op])
-        recovery = Recovery(SHARD_COUNT)
-        for batch in self.decided:
-            recovery.apply(batch)
-        return compare(core.table, recovery.finish())
+        return compare(core.table, table_of(self.decided))
 
     def _blame(self, process: ReplicaProcess, compared: Compared, when: str) -> None:
         for text in compared.wrong:

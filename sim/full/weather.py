@@ -79,6 +79,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
             shuffles_ties=family("ties") and random.random() < 0.3,
             park_after_s=random.choice([5.0, 0.3, 0.002]),
             memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
+            drift_ppm=random.randint(-200, 200) * family("clock"),
         ),
         random.choice([0.005, 0.1]) if family("stall") else 0.0,
     )

@@ -12,18 +12,23 @@ from fusee.testing.checkers.closed import unrecorded
 from fusee.testing.checkers.facts import Facts, batch_of, facts_of
 from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.rebuilt import differences
+from fusee.testing.checkers.rebuilt import compare, compare_runs, table_of
+from fusee.testing.checkers.recoverable import forecast
+from fusee.testing.checkers.reopened import check_refused
 from fusee.testing.checkers.unread import misread_signals
 from fusee.testing.checkers.views import Views
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.device import SimDevice
 from fusee.testing.plan import RandomPlan
 from fusee.testing.world import Watcher, World
+from sim.full.handed import Handed
 
 if TYPE_CHECKING:
     from random import Random
 
+    from fusee.engine.table import RunTable
     from fusee.log.batch import Batch
+    from fusee.testing.checkers.compared import Compared
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.process import Process
     from sim.full.service import LoggingService
@@ -33,9 +38,18 @@ DOOMED: Final = 0.5
 """How often a process dies between a large batch and the next one."""
 EVICTED_AT_WORK: Final = 0.01
 """How often runs leave memory while others wait for their turn."""
+LATE_BATCHES: Final = 30
+"""A crash behind so many has runs of all kinds to lose."""
 STALLS_US: Final = (2_000, 300_000, 3_000_000)
 REBUILT: Final = 0.001
-"""How often an idle engine is held against one that is built from the whole log: once a seed."""
+"""How often an idle engine is held against the whole log, besides at each opening and the end."""
+CLOCK_STEPS: Final = 0.002
+"""How often the clock is set under an idle process."""
+
+
+def is_settled(process: Process) -> bool:
+    """Tell whether a process is idle, and knows nothing that its log does not."""
+    return process.is_idle and not process.engine.life.assembly.node.uncommitted
 
 
 class Witness(Watcher):
@@ -51,14 +65,19 @@ class Witness(Watcher):
         self._random = random
         self.world: World
         self.counters: Counter[str] = Counter()
+        self._handed = Handed()
+        self._is_read = False
+        """Whether the ledger has what the segments hold: nothing has touched them since."""
+        self._is_replayed = False
+        """Whether the present life has been idle, with its runs loaded."""
         self._newest_frame = ("", 0)
         self._written: dict[int, Batch] = {}
         """By op, what has become durable last: a log may let go of it."""
         self._damaged: set[tuple[int, int]] = set()
         """File and unit of what was damaged at rest; what a crash leaves is garbage."""
         self._met: set[tuple[int, int]] = set()
-        self._ended_us = 0
-        """The machine's time at the end of the last life."""
+        self._seen_us = 0
+        """The last time of the machine that a process has seen."""
         self._is_blind = False
         """Whether the present life began on a disk that cannot be read as a whole."""
         self._is_sealed = True
@@ -69,11 +88,21 @@ class Witness(Watcher):
         self._views.begin_life()
         self._service.ended.clear()
         self._is_sealed = True
-        world, ledger = self.world, self._ledger
-        ledger.life = process.number
-        if world.lives > 1 and self._random.random() < self._weather.damage:
+        self._is_replayed = self._handed.has_frame = False
+        process.device.watcher = self._handed
+        self._ledger.life = process.number
+        if self.world.lives > 1 and self._random.random() < self._weather.damage:
             self._damage()
+        if not self._is_read:
+            self._read()
+        if self._weather.clock_us and self._random.random() < 0.3:
+            self._set_clock()
+
+    def _read(self) -> None:
+        """Hold what the disk knows against all that was promised."""
+        world, ledger = self.world, self._ledger
         facts = self.readable_facts()
+        self._is_read = facts is not None
         self._is_blind = facts is None and world.lives > 1
         if facts is not None:
             ledger.check(facts)
@@ -81,29 +110,42 @@ class Witness(Watcher):
                 ledger.blame(text)
         elif world.lives == 1:
             ledger.facts = Facts()
-        self._set_clock()
 
     def on_open(self, process: Process) -> None:
-        """Damage that did not keep the engine from opening lies where it need not read (RS-12)."""
-        if not self._is_blind:
-            return
-        self.world.marks.hit("opened-behind-damage")
-        self._mend()
-        facts = self.readable_facts()
-        assert facts is not None, "a disk without damage can be read"
-        self._ledger.check(facts)
+        """Hold what has been recovered against the whole log."""
+        if self._is_blind:
+            # Damage that did not keep the engine from opening lies where it need not read (RS-12).
+            self.world.marks.hit("opened-behind-damage")
+            self._mend()
+            self._read()
+            assert not self._is_blind, "a disk without damage can be read"
+        self._note("recovered", compare_runs(process.engine.life.core.table, self._rebuilt()))
+
+    def compare(self, process: Process) -> None:
+        """Hold a process against the whole log. It is idle, and all that it has is committed."""
+        core = process.engine.life.core
+        self._note("rebuilt", compare(core.table, self._rebuilt()))
+        self._note("unread", misread_signals(core))
+
+    def _rebuilt(self) -> RunTable:
+        self.counters["rebuilds"] += 1
+        return table_of(self._written[op] for op in range(1, self._ledger.facts.batch_count + 1))
+
+    def _note(self, check: str, compared: Compared) -> None:
+        if compared.count:
+            self.world.marks.hit(f"check:{check}")
+        for text in compared.wrong:
+            self._ledger.blame(text)
 
     def _set_clock(self) -> None:
-        """Let the machine come back with another time, if the weather says so."""
+        """Give the machine another time."""
         world, clock_us = self.world, self._weather.clock_us
-        if not clock_us or self._random.random() >= 0.3:
-            return
         before_us = world.wall_offset_us
         world.wall_offset_us = self._random.randrange(-clock_us, clock_us)
-        if world.lives == 1 or world.wall_offset_us == before_us:
+        if not self._seen_us or world.wall_offset_us == before_us:
             return  # Nobody has seen another time.
         world.marks.hit("fault:clock")
-        if world.now_us + world.wall_offset_us < self._ended_us:
+        if world.wall_us() < self._seen_us:
             world.marks.hit("fault:clock-back")
 
     def _damage(self) -> None:
@@ -119,6 +161,7 @@ class Witness(Watcher):
         ]
         if not segments:
             return
+        self._is_read = False
         for _ in range(random.randint(1, 2)):
             name = random.choice(sorted(segments))
             units = (end if name == newest else len(disk.names[name].image)) // 512
@@ -187,26 +230,26 @@ class Witness(Watcher):
         random = self._random
         for text in (*forgotten(core), *leftover_timers(core)):
             self._ledger.blame(text)
-        node = process.engine.life.assembly.node
-        disk = self.world.disk
-        if not node.uncommitted and random.random() < REBUILT and not disk.has_damage():
-            self.counters["rebuilds"] += 1
-            device = SimDevice(disk)
-            for name, compared in (
-                ("rebuilt", differences(core.table, device, self._written)),
-                ("unread", misread_signals(core)),
-            ):
-                if compared.count:
-                    self.world.marks.hit(f"check:{name}")
-                for text in compared.wrong:
-                    self._ledger.blame(text)
+        if not self._is_replayed:
+            self._is_replayed = True
+            self._note("unread", misread_signals(core))
+        if random.random() < REBUILT and is_settled(process):
+            self.compare(process)
+        if self._weather.clock_us and random.random() < CLOCK_STEPS:
+            self.world.marks.hit("fault:clock-at-work")
+            self._seen_us = self.world.wall_us()
+            self._set_clock()
         if random.random() < self._weather.evict:
             self.world.marks.hit("fault:evict")
             process.evict()
 
     def on_end(self, process: Process) -> None:
         """Ask how the life ended: in order, or by refusing to open."""
-        self._ended_us = self.world.now_us + self.world.wall_offset_us
+        self._seen_us = self.world.wall_us()
+        if process.has_opened or self._handed.has_frame:
+            self._is_read = False
+        is_late = self._ledger.facts.batch_count >= LATE_BATCHES
+        self.counters["late_crashes"] += is_late and process.device.is_off
         log = process.engine.life.assembly.log if process.has_opened else None
         if log is not None and log.superblock.base.op:
             self.world.marks.hit("log:let-go")
@@ -229,12 +272,15 @@ class Witness(Watcher):
         if not disk.has_damage():
             self._ledger.blame(f"opening refused a sound disk: {refusal}")
             return
+        for text in check_refused(forecast(disk, self._handed), refusal):
+            self._ledger.blame(text)
         self._weather.damage = 0.0
         self._mend()
         process.refusal = None
 
     def _mend(self) -> None:
         self.world.disk.heal()
+        self._is_read = False
         self._damaged.clear()
         self._met.clear()
 

@@ -22,8 +22,10 @@ from fusee.testing.seeds import stream
 from fusee.testing.world import World
 from sim.full.happened import HAPPENINGS, happened
 from sim.full.service import LoggingService
+from sim.full.spread import SpreadPlan
 from sim.full.weather import FAMILIES, draw_weather
-from sim.full.witness import Witness
+from sim.full.witness import Witness, is_settled
+from sim.judging import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.interpreter import workflows
 from sim.workloads.programs import Author
@@ -35,7 +37,7 @@ __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_see
 
 NAME: Final = "full"
 WORKLOADS: Final = ("programs",)
-WORK: Final = {"workflows": 15, "steps": 60, "recoveries": 1, "crashes": 1}
+WORK: Final = {"workflows": 20, "steps": 60, "recoveries": 3, "crashes": 3, "late_crashes": 3}
 """What the median seed must do at least, or the campaign is idle."""
 MARKS: Final = (
     *(f"death:{point}" for point in POINTS),
@@ -43,11 +45,12 @@ MARKS: Final = (
     "fault:close", "fault:clock", "fault:clock-back", "check:rebuilt", "check:unread",
     "refusal:AlreadyRunning", "refusal:AlreadyFinished", "refusal:WorkflowFinished",
     "mode:inline", "mode:thread", "mode:buffered", "refused-to-open",
-    "run:only-stored", "log:let-go", "fault:stall",
+    "run:only-stored", "log:let-go", "fault:stall", "fault:clock-at-work", "check:recovered",
     *HAPPENINGS, "step:timed-out",
 )  # fmt: skip
 HEALED_S: Final = 400_000.0
 """How much virtual time everything has to end in, once there is peace."""
+EVENTS_MAX: Final = 400_000
 POLL_S: Final = 50.0
 FAULTS_S: Final = 60
 """How long things go wrong, while a process serves."""
@@ -60,7 +63,7 @@ class Options:
     """What a campaign may take away from a seed."""
 
     without: frozenset[str] = frozenset()
-    events_max: int = 400_000
+    events_max: int = EVENTS_MAX
     workload: str = "programs"
     clients_max: int = 4
 
@@ -83,11 +86,11 @@ class Seed:
         self.world = World(
             seed,
             lambda: self.registry,
-            plan=RandomPlan(
+            plan=SpreadPlan(
                 stream(seed, "plan"),
                 self.weather.chances,
                 self.weather.flush_fail,
-                deaths_max=random.choice([4, 12, 30]),
+                deaths_max=random.choice([4, 4, 6, 6, 10, 24]),
             ),
             settings=self.weather.settings,
             watcher=self.witness,
@@ -134,6 +137,9 @@ class Seed:
             waited_s += POLL_S
         if open_count:
             raise Stuck(f"{open_count} runs are still open {HEALED_S:,.0f} s after the last fault")
+        while not is_settled(process := await self.world.serving()):
+            await self.world.sleep(1.0)
+        self.witness.compare(process)
 
     def _closes_in_a_call(self) -> bool:
         """Draw whether the process is asked to close in the middle of a step's call."""
@@ -164,7 +170,8 @@ class Seed:
             for text in (*early_timers(facts), *torn_messages(facts)):
                 self.ledger.blame(text)
         except Stuck as stuck:
-            verdict, violations = Verdict.STUCK, [str(stuck)]
+            if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
+                verdict, violations = Verdict.STUCK, [str(stuck)]
             world.abandon()
         except Exception as error:
             verdict, violations = Verdict.CRASHED, [f"{type(error).__name__}: {error}"]

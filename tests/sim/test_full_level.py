@@ -6,17 +6,20 @@ from typing import Any
 
 import pytest
 
+from fusee.base.errors import DirectoryRefused
 from fusee.embed.programs import Registry
 from fusee.io.submit_mode import SubmitMode
-from fusee.log.segment import segment_number
+from fusee.log.segment import DATA_START, segment_number
+from fusee.testing.checkers.facts import batches_of
 from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.rebuilt import differences
+from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.unread import misread_signals
 from fusee.testing.client import SimEngine
 from fusee.testing.device import SimDevice
+from fusee.testing.outcome import Verdict
 from fusee.testing.world import Watcher, World
 from sim.full.happened import HAPPENINGS, happened
-from sim.levels import full
+from sim.levels import cluster, full
 from sim.levels.full import Options
 from tests.testing.test_findings import go, waits
 
@@ -36,7 +39,8 @@ def test_a_clock_has_jumped_only_if_a_process_had_seen_it_before():
     for seed in range(12):
         lived = full.Seed(seed, Options(without=ONE_LIFE))
         lived.weather.clock_us = 3_600_000_000
-        assert not [name for name in lived.run().marks if name.startswith("fault:clock")]
+        counters = lived.run().counters
+        assert counters.get("fault:clock") == counters.get("fault:clock-at-work")
         assert lived.world.lives == 1
         lived.world.dismantle()
 
@@ -113,7 +117,8 @@ def test_checkers_that_had_nothing_to_compare_say_so():
     def look() -> None:
         assert world.process is not None
         core = world.process.engine.life.core
-        rebuilt, unread = differences(core.table, SimDevice(world.disk), {}), misread_signals(core)
+        logged = table_of(batches_of(SimDevice(world.disk), {}))
+        rebuilt, unread = compare(core.table, logged), misread_signals(core)
         assert [*rebuilt.wrong, *unread.wrong] == []
         counts.append((rebuilt.count, unread.count))
 
@@ -144,3 +149,35 @@ def test_an_empty_seed_has_no_happenings_and_a_few_seeds_have_all():
 
     found = {mark for seed in range(6) for mark in full.run_seed(seed).marks}
     assert {*HAPPENINGS, "step:timed-out"} <= found
+
+
+def test_most_crashes_come_when_there_is_something_to_lose():
+    counters = [full.run_seed(seed).counters for seed in range(8)]
+
+    late, crashes = (sum(one[name] for one in counters) for name in ("late_crashes", "crashes"))
+    assert late > crashes / 2
+
+
+def test_the_engine_is_held_against_its_log_after_each_recovery_and_at_the_end():
+    for seed in range(3):
+        counters = full.run_seed(seed).counters
+        assert counters["rebuilds"] > counters["recoveries"]
+
+
+@pytest.mark.parametrize(("offset", "is_cause"), [(0, False), (DATA_START, True)])
+def test_not_each_damage_is_a_cause_to_refuse(offset, is_cause):
+    lived = full.Seed(1, Options(without=ONE_LIFE))
+    world = lived.world
+    world.run(lived.clients[0].work(5))
+    process = world.run(world.serving())
+    world.disk.flip_bit(min(filter(is_segment, world.disk.names)), offset + 20, 0)
+    process.refusal = DirectoryRefused("it is damaged")
+
+    world.abandon()
+
+    assert ("without cause" in str(lived.ledger.violations)) != is_cause
+
+
+@pytest.mark.parametrize("level", [full, cluster])
+def test_a_seed_that_is_cut_short_is_not_stuck(level):
+    assert level.run_seed(1, level.Options(events_max=50)).verdict is Verdict.CLEAN

@@ -12,29 +12,35 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.recovery import Recovery
 from fusee.engine.run import Finished, Run, records_of
 from fusee.testing.checkers.compared import Compared
-from fusee.testing.checkers.facts import batches_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator
 
     from fusee.engine.table import RunTable
     from fusee.log.batch import Batch
-    from fusee.log.device import Device
 
 
-def differences(table: RunTable, device: Device, written: Mapping[int, Batch]) -> Compared:
-    """Compare each run of a live table with what the log of a device makes of it.
-
-    `written` has the batches that the log may have let go of, by op.
-    """
+def table_of(batches: Iterable[Batch]) -> RunTable:
+    """Return what a log makes of its batches, from the first on, without a run store."""
     recovery = Recovery(SHARD_COUNT)
-    for batch in batches_of(device, written):
+    for batch in batches:
         recovery.apply(batch)
-    return compare(table, recovery.finish())
+    return recovery.finish()
 
 
 def compare(table: RunTable, other: RunTable) -> Compared:
-    """Compare each run of a table with what a log has made of it."""
+    """Compare runs and requests. To ask for a request brings a parked run back to memory."""
+    compared = compare_runs(table, other)
+    for run in other.all():
+        request_id = run.facts().request_id
+        found = table.of_request(run.workflow_id, request_id)
+        if found is None or found.facts().request_id != request_id:
+            compared.wrong.append(f"the request of run {_key(run)} is not remembered")
+    return compared
+
+
+def compare_runs(table: RunTable, other: RunTable) -> Compared:
+    """Compare each run of a table with what a log has made of it. Changes nothing."""
     rebuilt = {_key(run): run for run in other.all()}
     live = {_key(run): run for run in table.all()}
     compared = Compared(len(live.keys() & rebuilt.keys()))
@@ -42,11 +48,6 @@ def compare(table: RunTable, other: RunTable) -> Compared:
         compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
     if table.open_count != other.open_count:
         compared.wrong.append(f"{table.open_count} runs are open, not {other.open_count}")
-    for run in other.all():
-        request_id = run.facts().request_id
-        found = table.of_request(run.workflow_id, request_id)
-        if found is None or found.facts().request_id != request_id:
-            compared.wrong.append(f"the request of run {_key(run)} is not remembered")
     return compared
 
 
@@ -57,10 +58,14 @@ def _difference(
         yield f"run {key} is in the log and not in memory"
     elif other is None:
         yield f"run {key} is in memory and not in the log"
-    elif records_of(one) != records_of(other):
+    elif _encoded(one) != _encoded(other) and records_of(one) != records_of(other):
         yield f"run {key} has other records in memory than in the log"
     elif _status(one) != _status(other):
         yield f"run {key} is {_status(one)} in memory and {_status(other)} in the log"
+
+
+def _encoded(run: Run | Finished) -> object:
+    return run.journal if isinstance(run, Finished) else run.groups
 
 
 def _key(run: Run | Finished) -> str:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from fusee.testing.checkers.recoverable import Forecast
 
 
-def check_refused(forecast: Forecast, error: Exception) -> list[str]:
+def check_refused(forecast: Forecast, error: BaseException) -> list[str]:
     """Check an opening that refused."""
     if forecast.must_refuse or forecast.may_refuse:
         return []

@@ -142,7 +142,8 @@ class Written:
     @property
     def done_op(self) -> int:
         """Highest op that was reported durable and is in force, 0 if none is."""
-        return max((frame.batch_op for frame in self.frames if frame.is_done), default=0)
+        done = (frame.batch_op for frame in reversed(self.frames) if frame.is_done)
+        return next(filter(None, done), 0)
 
     def accept(self, last_hash: bytes) -> bool:
         """Note that a recovery accepted the chain up to one envelope, and nothing behind it.

@@ -1,0 +1,33 @@
+"""What the lives of a seed have handed to their disk, for the recoverability oracle."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.log.frame import decode_envelope
+from fusee.log.segment import DATA_START, segment_number
+from fusee.log.tags import UNIT_CONTENT
+from fusee.testing.checkers.written import Written
+
+if TYPE_CHECKING:
+    from fusee.testing.device import InFlight
+
+
+class Handed(Written):
+    """Learns from the first frame of a life where its recovery took the chain to end.
+
+    A process may die in its opening, before anybody could ask it.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.has_frame = False
+        """Whether the present life has begun to write one."""
+
+    def began(self, write: InFlight) -> None:
+        """Remember a write."""
+        is_frame = write.offset >= DATA_START and segment_number(write.name) is not None
+        if is_frame and not self.has_frame:
+            self.has_frame = True
+            self.accept(decode_envelope(write.data[:UNIT_CONTENT]).prev_local)
+        super().began(write)
