@@ -7,6 +7,9 @@ import weakref
 from collections import Counter
 from decimal import Decimal
 
+import pytest
+
+from fusee import Context, workflow
 from fusee.engine.views import RunStatus
 from fusee.testing import Faults, Simulator, Stub
 from tests.testing import shop
@@ -67,11 +70,37 @@ def test_flush_fail_stops_the_engine_and_ends_its_process() -> None:
 
 
 def test_there_is_peace_after_deaths_max() -> None:
-    sim, _ = shop_of(1, Faults(crash=1.0, flush_fail=0.5, deaths_max=3))
+    lives: list[int] = []
 
-    assert sim.run(approved) is not None
+    for seed in range(10):
+        sim, _ = shop_of(seed, Faults(crash=1.0, flush_fail=0.5, deaths_max=3))
+        assert sim.run(approved) is not None
+        lives.append(sim.world.lives)
 
-    assert sim.world.lives == 4
+    assert min(lives) > 1
+    assert max(lives) == 4
+
+
+async def count(number: int) -> None: ...
+
+
+@workflow
+async def hundred(ctx: Context) -> None:
+    for number in range(100):
+        await ctx.step(count, number)
+
+
+@pytest.mark.parametrize("crash", [0.2, 1.0])
+def test_deaths_are_left_for_the_last_steps_of_a_long_workflow(crash: float) -> None:
+    async def scenario(sim: Simulator) -> None:
+        await sim.engine.run(hundred, "h-1")
+
+    def repeats_a_late_step(seed: int) -> bool:
+        sim = Simulator([hundred], seed=seed, faults=Faults(crash=crash))
+        sim.run(scenario)
+        return len([call for call in sim.calls if call.args[0] >= 90]) > 10
+
+    assert any(map(repeats_a_late_step, range(40)))
 
 
 def test_evict_takes_runs_out_of_memory_whenever_the_process_is_idle() -> None:

@@ -232,11 +232,13 @@ def test_a_process_that_died_does_not_complain_in_the_log() -> None:
         await run.signal(go, 7)
         await run.result()
 
+    deaths = 0
     for seed in range(10):
         sim = Simulator([fan], seed=seed, faults=Faults(crash=0.5))
         sim.run(scenario)
-        assert sim.world.lives > 1
+        deaths += sim.world.lives - 1
         assert list(sim.world.log) == []
+    assert deaths > 20
 
 
 def test_the_last_lines_of_the_log_are_shown() -> None:
