@@ -52,7 +52,7 @@ def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., No
             for index, seed in enumerate(given, start=1):
                 try:
                     test(*args, seed=seed, **kwargs)
-                except Exception as error:
+                except BaseException as error:  # What `pytest.fail` raises is no Exception.
                     error.add_note(_how_to_repeat(test, seed, index, len(given)))
                     raise
 

@@ -218,7 +218,8 @@ class Simulator:
             world.shut()
         except Exception as raised:
             error = raised
-        except BaseException:
+        except BaseException as raised:  # Such as of `pytest.fail`, or of a time limit.
+            raised.add_note(report.how_to_repeat(world))
             world.abandon()
             raise
         held, waits = self._idle.held or report.held_runs(world.process), ""
