@@ -23,7 +23,7 @@ from fusee.sdk.current import current_step
 from fusee.sdk.step import spec_of
 from fusee.testing.cold import ColdRegistry, as_here
 from fusee.testing.device import PowerLost
-from fusee.testing.stubs import StubCall
+from fusee.testing.stubs import StubCall, place_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
@@ -65,7 +65,7 @@ class Calls:
         """Every call that arrived, in order."""
         self.inputs = KeyInputs()
         self.stubs: dict[str, Stub] = {}
-        """By the name of the step."""
+        """By the place of the step."""
 
     def function_of(self, process: Process, spec: StepSpec) -> Callable[..., Any]:
         """Return what a process calls for a step."""
@@ -92,7 +92,7 @@ class Calls:
         self, process: Process, spec: StepSpec, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> _Arrived:
         process.point("before-call")
-        stub = self.stubs.get(spec.name)
+        stub = self.stubs.get(place_of(spec))
         arrived = _Arrived(process, stub, args, kwargs)
         step, call, world = arrived.step, arrived.call, process.world
         if not step.op.read_only:  # Those may be asked again with another input.

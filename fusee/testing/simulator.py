@@ -34,7 +34,7 @@ from fusee.testing.outcome import Stuck
 from fusee.testing.reach import check_known
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
-from fusee.testing.stubs import Stub, StubCall
+from fusee.testing.stubs import Stub, StubCall, place_of
 from fusee.testing.world import Settings, Watcher, World
 
 if TYPE_CHECKING:
@@ -134,12 +134,12 @@ class Simulator:
         if not callable(function):
             raise TypeError(f"the stub of {step!r} must be a function, not {function!r}")
         spec = spec_of(step)
-        if spec.name in self._calls.stubs:
+        if place_of(spec) in self._calls.stubs:
             raise ValueError(f"a step named {spec.name!r} has a stub already")
         if not spec.is_async and inspect.iscoroutinefunction(function):
             raise TypeError(f"step {spec.name!r} is not async, so its stub cannot be")
         check_known(spec, self._registry)
-        stub = self._calls.stubs[spec.name] = Stub(spec, function, varies=varies)
+        stub = self._calls.stubs[place_of(spec)] = Stub(spec, function, varies=varies)
         return stub
 
     # ------------------------------------------------------------ for the scenario

@@ -8,7 +8,10 @@ nothing of that. What leads to them is in `calls.py`.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
+
+from fusee.sdk.step import name_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,6 +50,14 @@ class StubCall:
     def is_answered(self) -> bool:
         """Whether the service did what it was asked."""
         return self.answer is not NOT_ANSWERED and not isinstance(self.answer, BaseException)
+
+
+def place_of(spec: StepSpec) -> str:
+    """Return what tells a step from its namesakes, and is the same for a cold process's copy."""
+    function: Callable[..., Any] = spec.fn
+    while isinstance(function, partial):
+        function = function.func
+    return f"{getattr(function, '__module__', '')}:{name_of(spec.fn)}:{spec.name}"
 
 
 class Stub:

@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+from fusee import Context, workflow
 from fusee.testing import Faults, Simulator
 from tests.testing import parcels
 from tests.testing.parcels import Lost, Parcel, counts_replays, mislay, send
@@ -108,3 +109,25 @@ def test_the_log_of_a_cold_process_has_the_classes_of_the_test() -> None:
     answers = {type(call.answer) for call in sim.calls if call.step != "lose"}
     assert answers == {Parcel}
     assert {type(call.answer) for call in sim.calls if call.step == "lose"} == {Lost}
+
+
+async def weigh(parcel: Parcel) -> Parcel:
+    return parcel
+
+
+@workflow
+async def weighs_twice(ctx: Context) -> list[Parcel]:
+    return [await ctx.step(weigh, Parcel(1)), await ctx.step(parcels.weigh, Parcel(1))]
+
+
+@pytest.mark.parametrize("both", [False, True])
+def test_a_stub_leaves_a_step_of_the_same_name_in_another_module_alone(both: bool) -> None:
+    sim = Simulator([weighs_twice])
+    sim.stub(weigh, lambda parcel: Parcel(7))
+    if both:
+        sim.stub(parcels.weigh, lambda parcel: Parcel(8))
+
+    async def scenario(sim: Simulator) -> list[Parcel]:
+        return await sim.engine.run(weighs_twice, "w-1")
+
+    assert sim.run(scenario) == [Parcel(7), Parcel(8 if both else 2)]
