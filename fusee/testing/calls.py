@@ -23,7 +23,7 @@ from fusee.sdk.current import current_step
 from fusee.sdk.step import spec_of
 from fusee.testing.cold import ColdRegistry, as_here
 from fusee.testing.device import PowerLost
-from fusee.testing.stubs import StubCall, place_of
+from fusee.testing.stubs import StubCall, as_now, place_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
@@ -123,6 +123,8 @@ class _Arrived:
         self._is_foreign = self._modules is not None and theirs.fn is not self._ours.fn
         if self._is_foreign:
             args, kwargs = self._ours.signature.decode_call(self.payload)
+        self._given = args, kwargs
+        args, kwargs = as_now(self._given)
         step = self.step
         self.call = StubCall(step.key, theirs.name, args, kwargs, step.attempt, process.number)
 
@@ -131,7 +133,7 @@ class _Arrived:
         try:
             if self._stub is None:
                 return self._theirs.fn(*self._args, **self._kwargs)
-            return self._stub.ask(self.call, self._modules)
+            return self._stub.ask(self.call.key, self._given, self._modules)
         except Exception as error:
             self._raised(error)
             raise
@@ -149,10 +151,10 @@ class _Arrived:
     def answered(self, answer: Any) -> Any:
         """Log an answer; return it as the caller's classes."""
         if self._stub is None:
-            self._log(self._as_here(answer))
+            self._log(as_now(self._as_here(answer)))
         else:
-            self._stub.remember(self.call, answer)
-            self._log(answer)
+            self._log(as_now(answer))
+            self._stub.remember(self.call, self.call.answer)
         self.process.point("after-call")
         if self._stub is None or not self._is_foreign:
             return answer

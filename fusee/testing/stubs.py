@@ -7,6 +7,7 @@ nothing of that. What leads to them is in `calls.py`.
 
 from __future__ import annotations
 
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.sdk.step import StepSpec
-    from fusee.testing.cold import Modules
+    from fusee.testing.cold import Call, Modules
 
 
 class NotAnswered:
@@ -52,6 +53,14 @@ class StubCall:
         return self.answer is not NOT_ANSWERED and not isinstance(self.answer, BaseException)
 
 
+def as_now(value: Any) -> Any:
+    """Return a copy that stays as it is, whatever is done to the value later."""
+    try:
+        return deepcopy(value)
+    except Exception:
+        return value  # To keep a log must not fail a step.
+
+
 def place_of(spec: StepSpec) -> str:
     """Return what tells a step from its namesakes, and is the same for a cold process's copy."""
     function: Callable[..., Any] = spec.fn
@@ -84,13 +93,14 @@ class Stub:
                 first.setdefault(call.key, call)
         return list(first.values())
 
-    def ask(self, call: StubCall, modules: Modules | None) -> Any:
+    def ask(self, key: str, given: Call, modules: Modules | None) -> Any:
         """Answer a call from code of a life, which may have modules of its own."""
-        if not self._varies and call.key in self._remembered:
-            return self._remembered[call.key]
+        if not self._varies and key in self._remembered:
+            return as_now(self._remembered[key])
+        args, kwargs = given
         if modules is not None:
-            return modules.outside(self._function, *call.args, **call.kwargs)
-        return self._function(*call.args, **call.kwargs)
+            return modules.outside(self._function, *args, **kwargs)
+        return self._function(*args, **kwargs)
 
     def remember(self, call: StubCall, answer: Any) -> None:
         """Give the same answer when the key comes again, unless answers vary."""

@@ -131,3 +131,39 @@ def test_a_stub_leaves_a_step_of_the_same_name_in_another_module_alone(both: boo
         return await sim.engine.run(weighs_twice, "w-1")
 
     assert sim.run(scenario) == [Parcel(7), Parcel(8 if both else 2)]
+
+
+async def extend(numbers: list[int]) -> list[int]:
+    numbers.append(2)
+    return numbers
+
+
+@workflow
+async def extends(ctx: Context) -> None:
+    await ctx.step(extend, [1])
+
+
+async def extended(sim: Simulator) -> None:
+    await sim.engine.run(extends, "e-1")
+
+
+@pytest.mark.parametrize("is_stubbed", [False, True])
+def test_the_log_has_arguments_as_they_arrived(is_stubbed: bool) -> None:
+    sim = Simulator([extends])
+    if is_stubbed:
+        sim.stub(extend, extend)
+
+    sim.run(extended)
+
+    assert [(call.args, call.answer) for call in sim.calls] == [(([1],), [1, 2])]
+
+
+def test_the_log_has_answers_as_they_were_given() -> None:
+    stock = [1]
+    sim = Simulator([extends])
+    sim.stub(extend, lambda numbers: stock)
+
+    sim.run(extended)
+    stock.clear()
+
+    assert sim.calls[0].answer == [1]
