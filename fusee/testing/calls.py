@@ -134,7 +134,7 @@ class _Arrived:
             if self._stub is None:
                 return self._theirs.fn(*self._args, **self._kwargs)
             return self._stub.ask(self.call.key, self._given, self._modules)
-        except Exception as error:
+        except BaseException as error:
             self._raised(error)
             raise
 
@@ -143,7 +143,7 @@ class _Arrived:
         if inspect.isawaitable(answer):
             try:
                 answer = await answer
-            except Exception as error:
+            except BaseException as error:
                 self._raised(error)
                 raise
         return self.answered(answer)
@@ -160,9 +160,16 @@ class _Arrived:
             return answer
         return self._theirs.result.decode(self._ours.result.encode(answer))
 
-    def _raised(self, error: Exception) -> None:
+    def _raised(self, error: BaseException) -> None:
         """Log what was raised, as the test's class; raise it as the caller's, if that differs."""
-        own = self._stub is None
+        stub, call = self._stub, self.call
+        if stub is not None and self.process.is_alive and stub.fails_test(error, self._given):
+            error.add_note(f"raised by the stub of {call.step!r}, called with key {call.key}")
+            self.process.world.scheduler.interrupt(error)
+            raise PowerLost from None  # The world ends here; no workflow is to hear why.
+        if not isinstance(error, Exception):
+            return
+        own = stub is None
         there = self._modules.outside(as_here, error) if own and self._modules else error
         self._log(there)
         self.process.point("after-call")

@@ -89,6 +89,8 @@ class HostLoop(WorkflowLoop):
         self.iterations = 0
         self.paused_until_us = 0
         """Until then nothing runs here."""
+        self.made: list[asyncio.Task[Any]] | None = None
+        """Every task from here on, for whoever puts a list here; `tasks` forgets those done."""
         self._scheduler = scheduler
         self._on_error = on_error
         self._on_iterated = on_iterated
@@ -153,7 +155,10 @@ class HostLoop(WorkflowLoop):
         if self._is_over:
             coro.close()
             raise RuntimeError("a task for a process that has ended")
-        return super().create_task(coro, name=name, context=context, eager_start=eager_start)
+        task = super().create_task(coro, name=name, context=context, eager_start=eager_start)
+        if self.made is not None:
+            self.made.append(task)
+        return task
 
     def refuse_call(self, what: str, remedy: str) -> NoReturn:
         """Refuse what reaches out of the simulated world."""

@@ -35,6 +35,7 @@ from fusee.testing.reach import check_known
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from fusee.testing.stubs import Stub, StubCall, place_of
+from fusee.testing.verdicts import with_unheard
 from fusee.testing.world import Settings, Watcher, World
 
 if TYPE_CHECKING:
@@ -209,7 +210,9 @@ class Simulator:
         """Run a scenario and take the world apart, while the guard watches whatever unwinds."""
         world = self.world
         result: R | None = None
-        error: Exception | None = None
+        error: BaseException | None = None
+        tasks: list[asyncio.Task[Any]] = []
+        world.outside.made = tasks
         try:
             result = world.run(scenario(self))
             world.heal()
@@ -229,7 +232,7 @@ class Simulator:
             world.abandon()
             if not isinstance(error, Stuck):
                 held = []  # What the scenario raises comes first: it may be about them.
-        return result, _End(error, held, waits, repeat)
+        return result, _End(with_unheard(error, tasks), held, waits, repeat)
 
     async def _rest(self) -> None:
         """Wait until a process has nothing to do; one that always has something closes at work."""
@@ -260,7 +263,7 @@ class Simulator:
 class _End:
     """How a scenario ended, and what the world looked like then."""
 
-    error: Exception | None
+    error: BaseException | None
     held: list[str]
     """Runs whose code does not fit their journals."""
     waits: str

@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.sdk.step import name_of
+from fusee.testing.verdicts import is_verdict, takes
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -101,6 +102,12 @@ class Stub:
         if modules is not None:
             return modules.outside(self._function, *args, **kwargs)
         return self._function(*args, **kwargs)
+
+    def fails_test(self, error: BaseException, given: Call) -> bool:
+        """Whether what came of a call is a failure of the test rather than of the step."""
+        if isinstance(error, TypeError):
+            return not takes(self._function, given)
+        return is_verdict(error)
 
     def remember(self, call: StubCall, answer: Any) -> None:
         """Give the same answer when the key comes again, unless answers vary."""
