@@ -42,7 +42,11 @@ _CLOCKS = (
     "process_time_ns",
     "thread_time",
     "thread_time_ns",
+    "clock_gettime",
+    "clock_gettime_ns",
 )
+_CALENDARS = {"gmtime": 0, "localtime": 0, "ctime": 0, "asctime": 0, "strftime": 1}
+"""These read the clock unless they are given a time, as the argument with this index."""
 _EVENTS = {
     "_thread.start_new_thread": "a thread",
     "_thread.start_joinable_thread": "a thread",
@@ -114,7 +118,7 @@ class Guard:
 def _replaced() -> Generator[None, None, None]:
     """Put functions that refuse in place of those that no audit event tells of."""
     real: list[tuple[Any, str, Any]] = [
-        (time, name, getattr(time, name)) for name in _CLOCKS if hasattr(time, name)
+        (time, name, getattr(time, name)) for name in (*_CLOCKS, *_CALENDARS) if hasattr(time, name)
     ]
     ours = [_clock(name, clock) for _, name, clock in real]
     for owner, name, what in ((time, "sleep", "time.sleep()"), (Thread, "start", "a thread")):
@@ -206,13 +210,17 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         not_simulated(what)
 
 
-def _clock(name: str, real: Callable[[], Any]) -> Callable[[], Any]:
-    @functools.wraps(real)
-    def clock() -> Any:
-        _on_read(f"time.{name}", sys._getframe(1).f_code.co_filename)  # pyright: ignore[reportPrivateUsage]
-        return real()
+def _clock(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
+    index = _CALENDARS.get(name)
 
-    return clock
+    @functools.wraps(real)
+    def clock(*args: Any) -> Any:
+        if index is None or len(args) <= index or args[index] is None:
+            _on_read(f"time.{name}", sys._getframe(1).f_code.co_filename)  # pyright: ignore[reportPrivateUsage]
+        return real(*args)
+
+    # Like a builtin it must not become a method: log formatters say `converter = time.gmtime`.
+    return staticmethod(clock)
 
 
 def _on_read(clock: str, path: str) -> None:

@@ -40,6 +40,13 @@ acts: dict[str, Callable[[], Any]] = {
     "time.monotonic()": clock("monotonic"),
     "time.perf_counter()": clock("perf_counter"),
     "time.process_time_ns()": clock("process_time_ns"),
+    "time.gmtime()": clock("gmtime"),
+    "time.ctime()": clock("ctime"),
+    "time.asctime()": clock("asctime"),
+    "time.localtime()": lambda: time.localtime(None),
+    "time.strftime()": lambda: time.strftime("%Y"),
+    "time.clock_gettime()": lambda: time.clock_gettime(time.CLOCK_REALTIME),
+    "time.clock_gettime_ns()": lambda: time.clock_gettime_ns(time.CLOCK_REALTIME),
     "datetime.now()": clock("now", datetime.datetime),
     "datetime.utcnow()": clock("utcnow", datetime.datetime),
     "datetime.today()": clock("today", datetime.datetime),
@@ -268,3 +275,14 @@ def test_a_time_limit_ends_a_simulation_whose_code_catches_everything() -> None:
         assert signal.getsignal(signal.SIGALRM) is expire
     finally:
         signal.signal(signal.SIGALRM, before)
+
+
+def test_a_time_that_is_given_may_be_converted() -> None:
+    async def scenario(sim: Simulator) -> list[str]:
+        class Formatter:
+            converter: Any = time.gmtime
+
+        assert time.ctime(0) == time.asctime(time.localtime(0))
+        return [time.strftime("%Y", Formatter().converter(0)), f"{sim.now():%Y}"]
+
+    assert Simulator([]).run(scenario) == ["1970", "2025"]
