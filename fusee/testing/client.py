@@ -9,6 +9,7 @@ from __future__ import annotations
 from asyncio import _get_running_loop
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from fusee.base.durations import seconds, to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed, WorkflowFailed
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run
@@ -128,8 +129,22 @@ class SimClient:
     async def result(
         self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
     ) -> Any:
-        """Wait for a run to end; return its value."""
-        return await self._ask(lambda client: client.result(workflow_id, ordinal, codec, timeout))
+        """Wait for a run to end; return its value. Each process gets what is left of `timeout`."""
+        if timeout is None:
+            return await self._ask(lambda client: client.result(workflow_id, ordinal, codec, None))
+        until_us = self._world.now_us + to_us(timeout)
+
+        def wait(client: RunClient) -> Awaitable[Any]:
+            left_s = max(0, until_us - self._world.now_us) / 1e6
+            return client.result(workflow_id, ordinal, codec, left_s)
+
+        try:
+            return await self._ask(wait)
+        except TimeoutError:  # Its text names only what was left.
+            raise TimeoutError(
+                f"run {workflow_id!r} did not end within {seconds(timeout):g} s; only the wait is "
+                "over, and describe() says where the run is"
+            ) from None
 
     async def signal(
         self,
