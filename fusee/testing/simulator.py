@@ -28,6 +28,7 @@ from fusee.testing import report
 from fusee.testing.calls import Calls
 from fusee.testing.client import SimEngine, check_outside
 from fusee.testing.cold import Cold
+from fusee.testing.evicting import replay_all
 from fusee.testing.faults import Faults
 from fusee.testing.guard import Guard
 from fusee.testing.outcome import Stuck
@@ -167,9 +168,9 @@ class Simulator:
         await self.world.serving()
 
     async def evict(self) -> None:
-        """Take every run out of memory; each comes back by replay."""
+        """Take every run out of memory; each comes back by replay, also those that were parked."""
         check_outside(self.world, "sim.evict()")
-        (await self.world.serving()).evict()
+        await replay_all(self.world)
 
     # ------------------------------------------------------------ running
 
@@ -283,6 +284,7 @@ class _Idle(Watcher):
     def __init__(self, chance: float, seed: int) -> None:
         self.held: list[str] = []
         """A line for each run that the first process to hold any has held."""
+        self._holds = (0, 0)
         self._chance = chance
         self._random = stream(seed, "evict")
         self._looked_at = -1
@@ -297,6 +299,15 @@ class _Idle(Watcher):
         future: asyncio.Future[bool] = process.world.outside.create_future()
         self._waiting.append((process, future))
         return await future
+
+    def on_iterated(self, process: Process) -> None:
+        if process.is_open:
+            core = process.engine.life.core
+            holds = core.held_told, core.held_until_us
+            if holds != self._holds:
+                # A parked run that is held leaves memory again, and the reason with it.
+                self._holds = holds
+                self.held = self.held or report.held_runs(process)
 
     def on_idle(self, process: Process) -> None:
         if process.is_at_rest:

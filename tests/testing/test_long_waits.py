@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 
 import pytest
 
 from fusee import Context, workflow
-from fusee.testing import Simulator
+from fusee.testing import Faults, Simulator
 
 
 @workflow
@@ -30,3 +31,49 @@ def test_a_crash_does_not_begin_the_timeout_of_a_result_anew() -> None:
         assert await run.result(timeout=0) == 1
 
     Simulator([sleeps]).run(scenario)
+
+
+replays = itertools.count()
+
+
+@workflow
+async def fickle(ctx: Context) -> None:
+    await ctx.sleep("30d", name=f"nap-{next(replays)}")
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+def test_evict_finds_a_parked_run_that_does_not_fit_its_journal(crashes: bool) -> None:
+    async def scenario(sim: Simulator) -> None:
+        await sim.engine.start(fickle, "f-1")
+        await sim.advance("1d")
+        if crashes:
+            await sim.crash()
+        await sim.evict()
+        await sim.advance("1d")
+
+    with pytest.raises(AssertionError, match="run f-1/1 is held"):
+        Simulator([fickle]).run(scenario)
+
+
+def test_a_parked_run_that_is_held_when_it_wakes_is_not_forgotten() -> None:
+    async def scenario(sim: Simulator) -> None:
+        await sim.engine.start(fickle, "f-1")
+        await sim.advance("90d")
+
+    with pytest.raises(AssertionError, match="run f-1/1 is held"):
+        Simulator([fickle]).run(scenario)
+
+
+def test_a_parked_run_that_was_evicted_wakes_in_time_whatever_goes_wrong() -> None:
+    async def scenario(sim: Simulator) -> int:
+        began = sim.now()
+        run = await sim.engine.start(sleeps, "s-1")
+        for _ in range(5):
+            await sim.advance("1d")
+            await sim.evict()
+        await run.result()
+        return (sim.now() - began).days
+
+    faults = Faults(crash=0.5, flush_fail=0.1, evict=0.5)
+    for seed in range(15):
+        assert Simulator([sleeps], seed=seed, faults=faults).run(scenario) == 30
