@@ -7,7 +7,7 @@ import itertools
 
 import pytest
 
-from fusee import Context, workflow
+from fusee import Context, RunNotFound, workflow
 from fusee.testing import Faults, Simulator
 
 
@@ -77,3 +77,33 @@ def test_a_parked_run_that_was_evicted_wakes_in_time_whatever_goes_wrong() -> No
     faults = Faults(crash=0.5, flush_fail=0.1, evict=0.5)
     for seed in range(15):
         assert Simulator([sleeps], seed=seed, faults=faults).run(scenario) == 30
+
+
+def test_retention_ends_in_virtual_time() -> None:
+    async def scenario(sim: Simulator) -> None:
+        run = await sim.engine.start(sleeps, "s-1")
+        await sim.advance("90d")
+        await run.result()
+
+    with pytest.raises(RunNotFound, match="retention"):
+        Simulator([sleeps]).run(scenario)
+
+
+async def echo(number: int) -> int:
+    return number
+
+
+@workflow
+async def drifts(ctx: Context) -> int:
+    number = await ctx.step(echo, next(replays))
+    await ctx.sleep("30d")
+    return number
+
+
+def test_a_step_keeps_its_result_though_a_replay_gives_it_other_arguments() -> None:
+    async def scenario(sim: Simulator) -> int:
+        return await sim.engine.run(drifts, "d-1")
+
+    sim = Simulator([drifts], faults=Faults(evict=1.0))
+
+    assert [sim.run(scenario)] == [call.answer for call in sim.calls]
