@@ -220,12 +220,12 @@ class Simulator:
             self._idle.heal()
             world.run(self._rest())
             world.shut()
-        except Exception as raised:
-            error = raised
-        except BaseException as raised:  # Such as of `pytest.fail`, or of a time limit.
-            raised.add_note(report.how_to_repeat(world))
+        except BaseException as raised:
+            error = raised  # Not handled here: runs that unwind would clear its traceback.
+        if error is not None and not isinstance(error, Exception):  # `pytest.fail`, a time limit.
+            error.add_note(report.how_to_repeat(world))
             world.abandon()
-            raise
+            raise error
         held, waits = self._idle.held or report.held_runs(world.process), ""
         repeat = report.how_to_repeat(world)
         if error is not None:
