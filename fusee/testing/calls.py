@@ -124,7 +124,7 @@ class _Arrived:
         if self._is_foreign:
             args, kwargs = self._ours.signature.decode_call(self.payload)
         self._given = args, kwargs
-        args, kwargs = as_now(self._given)
+        args, kwargs = tuple(map(as_now, args)), {k: as_now(v) for k, v in kwargs.items()}
         step = self.step
         self.call = StubCall(step.key, theirs.name, args, kwargs, step.attempt, process.number)
 

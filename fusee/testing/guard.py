@@ -210,6 +210,7 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         not_simulated(what)
 
 
+@functools.lru_cache(maxsize=64)  # Every seed asks for the same ones.
 def _clock(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
     index = _CALENDARS.get(name)
 
