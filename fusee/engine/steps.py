@@ -208,7 +208,9 @@ def step_failed(core: Core, run: Run, token: object, failed: AttemptFailed) -> N
     core.wake()
     run.attempts[failed.position] = failed
     program = run.program
-    op = program.pending.get(failed.position) if program is not None else None
+    if program is None or program.machine.replaying:
+        return  # The end of its replay arms the retry. Armed twice, it would run twice (J-10).
+    op = program.pending.get(failed.position)
     if op is None or core.draining:
         return
     if op.cancel_requested:

@@ -1,0 +1,6 @@
+DESCRIPTION = "An attempt that fails in a replay has its retry armed then and at the end (J-10)."
+MODULE = "fusee.engine.steps"
+FRAGMENT = "    if program is None or program.machine.replaying:"
+INSTEAD = "    if program is None:"
+LEVEL = "full"
+SCENARIO = "one_failure_has_one_retry"
