@@ -108,7 +108,7 @@ class Budget:
             turns += 10 + len(run.groups)  # A look at a run takes as long as ten turns.
             if not run.is_open:
                 continue
-            if run.program is None and run.is_parked:
+            if run.program is None and run.is_parked and run.held is None:
                 self._leaving += 0 if self._core.parking.release(run) else weight_of(run)
                 continue
             self._kept += weight_of(run)

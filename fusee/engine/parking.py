@@ -211,6 +211,8 @@ class Parking:
             return False
         if core.table.remembered(run.workflow_id) is not run:
             return True  # It has left already.
+        if run.held is not None:
+            return False  # Memory alone knows that, and operators have to see it (PK-5).
         if run.parked_op > core.table.index.applied_op:
             self.wants_pass = True
             return False
