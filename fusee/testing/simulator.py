@@ -284,7 +284,6 @@ class _Idle(Watcher):
     def __init__(self, chance: float, seed: int) -> None:
         self.held: list[str] = []
         """A line for each run that the first process to hold any has held."""
-        self._holds = (0, 0)
         self._chance = chance
         self._random = stream(seed, "evict")
         self._looked_at = -1
@@ -299,15 +298,6 @@ class _Idle(Watcher):
         future: asyncio.Future[bool] = process.world.outside.create_future()
         self._waiting.append((process, future))
         return await future
-
-    def on_iterated(self, process: Process) -> None:
-        if process.is_open:
-            core = process.engine.life.core
-            holds = core.held_told, core.held_until_us
-            if holds != self._holds:
-                # A parked run that is held leaves memory again, and the reason with it.
-                self._holds = holds
-                self.held = self.held or report.held_runs(process)
 
     def on_idle(self, process: Process) -> None:
         if process.is_at_rest:
