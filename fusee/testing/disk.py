@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Container, Iterable
     from random import Random
 
 UNFINISHED: Final = ".new"
@@ -176,15 +176,19 @@ class Disk:
         """Whether any unit holds something else than was last written there."""
         return any(file.damaged or file.settled for file in self.names.values())
 
-    def heal(self) -> int:
-        """Undo all damage that is not settled, and return of how many units."""
+    def heal(self, only: Container[tuple[int, int]] | None = None) -> int:
+        """Undo damage that is not settled, and return of how many units.
+
+        `only` names them, by the number of the file and their own; else it is all.
+        """
         count = 0
         for file in self.names.values():
-            count += len(file.damaged)
-            for unit, (_, held) in file.damaged.items():
-                file.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE] = held
-            file.damaged.clear()
-            file.unreadable.clear()
+            for unit, (_, held) in list(file.damaged.items()):
+                if only is None or (file.number, unit) in only:
+                    count += 1
+                    file.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE] = held
+                    del file.damaged[unit]
+                    file.unreadable.discard(unit)
         return count
 
     def settle(self, *names: str) -> None:

@@ -116,9 +116,10 @@ class Witness(Watcher):
         if self._is_blind:
             # Damage that did not keep the engine from opening lies where it need not read (RS-12).
             self.world.marks.hit("opened-behind-damage")
-            self._mend()
+            # Not what a crash has garbled: a batch would be back that this life has given up.
+            self._mend(self._damaged)
             self._read()
-            assert not self._is_blind, "a disk without damage can be read"
+            assert not self._is_blind, "a disk without rot can be read"
         self._note("recovered", compare_runs(process.engine.life.core.table, self._rebuilt()))
 
     def compare(self, process: Process) -> None:
@@ -278,8 +279,8 @@ class Witness(Watcher):
         self._mend()
         process.refusal = None
 
-    def _mend(self) -> None:
-        self.world.disk.heal()
+    def _mend(self, only: set[tuple[int, int]] | None = None) -> None:
+        self.world.disk.heal(only)
         self._is_read = False
         self._damaged.clear()
         self._met.clear()

@@ -282,3 +282,13 @@ def test_a_file_may_be_cut_short_and_free_space_is_what_the_disk_says():
     assert len(device.read("file", 0, BLOCK)) == 512
     assert device.free_bytes() == 7
     assert device.size("nothing") == -1
+
+
+def test_some_damage_can_be_undone_while_other_damage_stays():
+    disk = Disk()
+    file = disk.add("file", bytearray(4096))
+    disk.make_unreadable("file", 1)
+    disk.make_unreadable("file", 2)
+
+    assert disk.heal({(file.number, 1)}) == 1
+    assert file.unreadable == set(file.damaged) == {2}
