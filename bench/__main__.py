@@ -18,7 +18,7 @@ from time import perf_counter
 import msgspec
 
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
-from bench.rows import Row, exit_code, failed_row, table
+from bench.rows import Row, checked, exit_code, failed_row, table
 
 NAMES = (
     "chain",
@@ -42,7 +42,7 @@ TIMEOUT_S = 900.0
 def child(name: str, place: Path, *, quick: bool) -> None:
     """Measure one module and print its rows as JSON."""
     rows = importlib.import_module(MODULES[name]).measure(place, quick=quick)
-    sys.stdout.buffer.write(msgspec.json.encode(rows))
+    sys.stdout.buffer.write(msgspec.json.encode([checked(row) for row in rows]))
 
 
 def run_child(name: str, place: Path, *, quick: bool) -> list[Row]:

@@ -81,6 +81,12 @@ def failed_row(name: str, problem: str) -> Row:
     return Row(name, name, "-", problem=problem)
 
 
+def checked(row: Row) -> Row:
+    """The row, or a failed one if a figure is no number: JSON could not carry that."""
+    empty = [name for name, value in row.figures.items() if not math.isfinite(value)]
+    return failed_row(row.name, f"no samples for {', '.join(empty)}") if empty else row
+
+
 def exit_code(rows: list[Row]) -> int:
     """1 when a row that must reach something did not, or was not measured in peace."""
     return int(any(row.verdict not in ("reached", "reported") for row in rows))

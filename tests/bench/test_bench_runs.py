@@ -17,7 +17,7 @@ from bench.chain import chain
 from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
 from bench.open_load import lone_chain, run_lone_chain
 from bench.raw import RawWrites, calibration_notes
-from bench.rows import Limit, Row, exit_code, failed_row, table
+from bench.rows import Limit, Row, checked, exit_code, failed_row, table
 from bench.stats import gaps, p50, p99, unrest
 from bench.watch import Watched
 from fusee import Engine
@@ -87,6 +87,7 @@ def test_a_quick_run_has_every_row(tmp_path: Path) -> None:
         check=False,
     )
 
+    assert file.exists(), done.stderr
     found = json.loads(file.read_bytes())
     rows = {row["name"]: row for row in found["rows"]}
     assert {name: row["problem"] for name, row in rows.items() if row["problem"]} == {}
@@ -248,3 +249,8 @@ def test_statistics() -> None:
 def test_every_module_is_there() -> None:
     for name in NAMES:
         assert (ROOT / (MODULES[name].replace(".", "/") + ".py")).is_file()
+
+
+def test_a_figure_without_samples_fails_its_row_by_name() -> None:
+    assert checked(row_of(ratio=p50([]))).problem == "no samples for ratio"
+    assert checked(row_of(ratio=1.0)) == row_of(ratio=1.0)
