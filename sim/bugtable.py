@@ -5,6 +5,7 @@ A seed counts as a catch only if it is clean without the bug.
 
 from __future__ import annotations
 
+import re
 import statistics
 import subprocess
 import sys
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 START_DISTANCE = 1_000_000
 RECHECK_EVERY = 10
 SCENARIO_S_MAX = 120.0
+OUTDATED = re.compile(r"\b(?:Attribute|Import|ModuleNotFound|Name|Type|UnboundLocal)Error\b.*")
+"""What a bug raises whose own text no longer fits the code around it: anything would catch that."""
 
 
 @dataclass(slots=True)
@@ -83,8 +86,14 @@ def play_scenario(name: str, bugs: str) -> str:
         )
     except subprocess.TimeoutExpired:
         return "caught"  # It hangs with the bug and ends without.
-    words = {0: "missed", 1: "caught"}
-    return words.get(ended.returncode) or f"error: {ended.stderr.strip()[-200:]}"
+    return verdict_of(ended.returncode, ended.stdout + ended.stderr)
+
+
+def verdict_of(exit_code: int, output: str) -> str:
+    """Return what the end of a scenario says of its bug: "caught", "missed", or an error."""
+    if outdated := OUTDATED.search(output):
+        return f"error: the bug is outdated: {outdated[0]}"
+    return {0: "missed", 1: "caught"}.get(exit_code) or f"error: {output.strip()[-200:]}"
 
 
 def seeds_to_catch(

@@ -13,7 +13,7 @@ import sim.hook
 import sim.levels
 import sim.scenarios
 from sim.bugs import Bug
-from sim.bugtable import Row, notice, play_scenario, table
+from sim.bugtable import Row, notice, play_scenario, table, verdict_of
 
 BUGS = sim.bugs.names()
 CHECKERS = sim.bugs.names(checkers=True)
@@ -117,6 +117,11 @@ def test_a_bug_that_does_not_compile_is_refused():
 def test_no_bug_has_the_name_of_another():
     with pytest.raises(sim.bugs.UnknownBug, match="there is no bug 'nobody'"):
         sim.bugs.load("nobody")
+
+
+def test_a_bug_that_fails_by_its_own_text_is_not_caught():
+    assert verdict_of(1, "the engine stopped: AssertionError('one outcome')") == "caught"
+    assert "outdated" in verdict_of(1, "the engine stopped: TypeError('f() missing 1 argument')")
 
 
 def test_a_bug_counts_as_caught_only_by_all_that_was_tried():
