@@ -1,0 +1,7 @@
+DESCRIPTION = "Every armed timer is taken for one of the engine itself."
+MODULE = "fusee.testing.checkers.leftover"
+FRAGMENT = "key.position == LOOK_POSITION:"
+INSTEAD = "key.position >= 0 or key.position == LOOK_POSITION:"
+LEVEL = "full"
+SCENARIO = "timers_end_with_their_run"
+NOTICED = "canary:leftover_timer"

@@ -1,0 +1,7 @@
+DESCRIPTION = "A replay may give a step whatever it likes."
+MODULE = "fusee.testing.checkers.replayed"
+FRAGMENT = "given = step.op.given"
+INSTEAD = "given = None"
+LEVEL = "full"
+SCENARIO = "draws_are_made_once"
+NOTICED = "canary:draw_made_again"

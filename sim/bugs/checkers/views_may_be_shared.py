@@ -1,0 +1,7 @@
+DESCRIPTION = "Two lives may write in one view."
+MODULE = "fusee.testing.checkers.views"
+FRAGMENT = "view > self._before"
+INSTEAD = "view >= self._before"
+LEVEL = "full"
+SCENARIO = "every_life_leads_a_view_of_its_own"
+NOTICED = "canary:view_not_persisted"
