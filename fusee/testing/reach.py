@@ -2,8 +2,9 @@
 
 Nobody lists the steps of a workflow; its code calls them. So its code is read: the names in it,
 what they stand for, and the same again of every function, object and container found there. A step
-counts as known as soon as its name is seen, or it is found itself. Code that finds functions by
-names that it makes up, or that refers to very much, can call anything; then every step is known.
+counts as known as soon as it is found, or its name is seen and stands for no namesake of another
+module. Code that finds functions by names that it makes up, or that refers to very much, can call
+anything; then every step is known.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def check_known(spec: StepSpec, workflows: Iterable[Workflow[Any, Any]]) -> None
     looked = _Look(spec)
     if looked.finds([workflow.fn for workflow in workflows]):
         return
-    found = {_last(name): name for name in sorted(looked.functions)}
+    found = {_last(name): name for name in (*sorted(looked.functions), *sorted(looked.namesakes))}
     close = get_close_matches(_last(spec.name), found, n=3, cutoff=0.5)
     told = [*close, *(word for word in found if word not in close)][:NAMED_MAX]
     names = ", ".join(repr(found[word]) for word in told) or "none"
@@ -67,13 +68,14 @@ class _Look:
     def __init__(self, spec: StepSpec) -> None:
         self.functions: set[str] = set()
         """Names of the functions that were found where something calls a step."""
-        self._name = spec.name
+        self.namesakes: set[str] = set()
+        """Functions of other modules that have the step's name."""
         fn: Any = spec.fn
         while hasattr(fn, "func"):  # Of a partial.
             fn = fn.func
         self._step = getattr(fn, "__func__", fn)
-        self._words = DYNAMIC | {_last(name_of(fn))}
-        self._package = _top(getattr(fn, "__module__", None))
+        self._qualname = name_of(fn)
+        self._module: str | None = getattr(fn, "__module__", None)
 
     def finds(self, roots: Iterable[Any]) -> bool:
         """Whether the step may be among what these functions refer to."""
@@ -89,9 +91,9 @@ class _Look:
             if isinstance(thing, FunctionType):
                 for code in _codes(thing.__code__):
                     words = {*code.co_names, *code.co_freevars, *_strings(code), code.co_name}
-                    if not words.isdisjoint(self._words):
-                        return True
                     named = list(_named(words, thing.__globals__))
+                    if self._may_mean_it(words, named):
+                        return True
                     if "step" in words:
                         self.functions.update(name_of(f) for f in named if _is_function(f))
                     todo.extend(named)
@@ -100,10 +102,18 @@ class _Look:
                 todo.extend(gc.get_referents(thing))
         return False
 
+    def _may_mean_it(self, words: set[str], named: list[Any]) -> bool:
+        others = {f.__module__ for f in named if self._has_its_name(f) and not self._is_it(f)}
+        self.namesakes.update(f"{module}.{self._qualname}" for module in others)
+        return bool(words & DYNAMIC) or (_last(self._qualname) in words and not others)
+
     def _is_it(self, thing: Any) -> bool:
         if thing is self._step:
             return True
-        return isinstance(thing, FunctionType | type) and thing.__qualname__ == self._name
+        return self._has_its_name(thing) and thing.__module__ == self._module
+
+    def _has_its_name(self, thing: Any) -> bool:
+        return isinstance(thing, FunctionType | type) and thing.__qualname__ == self._qualname
 
     def _is_foreign(self, thing: Any) -> bool:
         """Whether no step of a user can be in there, or it is no place to look for one."""
@@ -119,7 +129,7 @@ class _Look:
         if top in sys.stdlib_module_names or top == "fusee":
             return True
         file = getattr(sys.modules.get(module), "__file__", None) or ""
-        return top != self._package and any(part in file for part in _INSTALLED)
+        return top != _top(self._module) and any(part in file for part in _INSTALLED)
 
 
 def _last(name: str) -> str:

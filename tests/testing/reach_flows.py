@@ -16,6 +16,11 @@ async def plain(x: int) -> int:
     return x
 
 
+async def weigh(x: int) -> int:
+    """A namesake of a step of `parcels`."""
+    return x
+
+
 async def elsewhere(x: int) -> int:
     return x
 
@@ -106,3 +111,13 @@ async def decorated(ctx: Context, x: int) -> Any:
 @workflow
 async def dynamic(ctx: Context, which: str) -> Any:
     return await ctx.step(getattr(parcels, which), 1)
+
+
+@workflow
+async def namesakes(ctx: Context, x: int) -> Any:
+    return await ctx.step(parcels.weigh, parcels.Parcel(await ctx.step(weigh, x)))
+
+
+@workflow
+async def one_namesake(ctx: Context, x: int) -> int:
+    return await ctx.step(weigh, x)

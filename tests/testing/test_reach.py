@@ -25,6 +25,8 @@ def stubbed(workflows: list[Any], step: Any) -> None:
         (reach_flows.holds, reach_flows.adds),
         (reach_flows.of_a_module, parcels.weigh),
         (reach_flows.imports, parcels.label),
+        (reach_flows.namesakes, parcels.weigh),
+        (reach_flows.namesakes, reach_flows.weigh),
         (reach_flows.decorated, reach_flows.wrapped),
         (reach_flows.dynamic, parcels.hand_over),
     ],
@@ -41,6 +43,8 @@ def test_a_step_is_known_however_the_code_finds_it(flow: Any, step: Any) -> None
         (reach_flows.holds, reach_flows.plain),
         (reach_flows.of_a_module, parcels.lose),
         (reach_flows.imports, parcels.weigh),
+        (reach_flows.one_namesake, parcels.weigh),
+        (parcels.send, reach_flows.weigh),
         (coffee.subscription, coffee.refund),
     ],
 )
@@ -68,3 +72,8 @@ def test_the_closest_name_comes_first() -> None:
 
 async def weight(x: int) -> int:
     return x
+
+
+def test_a_namesake_is_named_with_its_module() -> None:
+    with pytest.raises(ValueError, match="they refer to: 'tests.testing.parcels.weigh', "):
+        stubbed([parcels.send], reach_flows.weigh)
