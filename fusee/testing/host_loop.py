@@ -14,8 +14,10 @@ import asyncio
 from asyncio import _get_running_loop, _set_running_loop
 from collections import deque
 from contextlib import suppress
+from types import FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
+from fusee.loop.gather import install_gather
 from fusee.loop.tasks import WorkflowTask
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.testing.guard import not_simulated
@@ -32,6 +34,7 @@ T = TypeVar("T")
 
 ITERATION_US = 5
 CLOSES_MAX = 20
+_GATHERING = (asyncio.gather.__module__, install_gather.__module__)
 
 
 class _Timers:
@@ -89,8 +92,8 @@ class HostLoop(WorkflowLoop):
         self.iterations = 0
         self.paused_until_us = 0
         """Until then nothing runs here."""
-        self.made: list[asyncio.Task[Any]] | None = None
-        """Every task from here on, for whoever puts a list here; `tasks` forgets those done."""
+        self.made: list[asyncio.Future[Any]] | None = None
+        """For whoever puts a list here: every task from now on, and what its error is handed to."""
         self._scheduler = scheduler
         self._on_error = on_error
         self._on_iterated = on_iterated
@@ -104,6 +107,8 @@ class HostLoop(WorkflowLoop):
     ) -> Ready:
         """Queue a callback for the next iteration."""
         handle = WorkflowLoop.call_soon(self, callback, *args, context=context)
+        if self.made is not None:
+            self.made.extend(_handed_to(callback))
         if self.ready:
             self._soon.append(self.ready.pop())
         if self._due is None and not self._is_over:
@@ -199,6 +204,18 @@ class HostLoop(WorkflowLoop):
         finally:
             _set_running_loop(outer)
         self.ready = self._soon = deque(maxlen=0)
+
+
+def _handed_to(callback: Callable[..., object]) -> list[asyncio.Future[Any]]:
+    """Return the future of the `gather` or `shield` whose callback this is, if it is one.
+
+    They take the error of a task, which then counts as heard; and `gather` makes its own future
+    without the loop.
+    """
+    if not isinstance(callback, FunctionType) or callback.__module__ not in _GATHERING:
+        return []
+    cells = zip(callback.__code__.co_freevars, callback.__closure__ or (), strict=True)
+    return [cell.cell_contents for name, cell in cells if name == "outer" and cell.cell_contents]
 
 
 def _when_made(task: asyncio.Task[Any]) -> tuple[bool, int]:

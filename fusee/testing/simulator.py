@@ -212,7 +212,7 @@ class Simulator:
         world = self.world
         result: R | None = None
         error: BaseException | None = None
-        tasks: list[asyncio.Task[Any]] = []
+        tasks: list[asyncio.Future[Any]] = []
         world.outside.made = tasks
         try:
             result = world.run(scenario(self))

@@ -42,11 +42,12 @@ def takes(function: Callable[..., Any], given: Call) -> bool:
 
 
 def with_unheard(
-    error: BaseException | None, tasks: Iterable[asyncio.Task[Any]]
+    error: BaseException | None, tasks: Iterable[asyncio.Future[Any]]
 ) -> BaseException | None:
     """Return what a scenario fails with, given the errors of its tasks that nobody asked for."""
     failed = [task for task in tasks if getattr(task, "_log_traceback", False)]  # asyncio's own
-    unheard = next((task.exception() for task in failed), None)
+    errors = [task.exception() for task in failed]  # A cancelled gather has one, too.
+    unheard = next((one for one in errors if not isinstance(one, asyncio.CancelledError)), None)
     if unheard is None:
         return error
     if error is None or isinstance(error, Stuck):  # It may wait for what that task was to do.

@@ -136,3 +136,29 @@ def test_the_error_of_a_task_that_is_awaited_late_is_the_scenarios_to_catch() ->
             await task
 
     Simulator([]).run(scenario)
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+@pytest.mark.parametrize("wrap", [asyncio.gather, asyncio.shield])
+def test_an_error_handed_on_to_what_nobody_awaits_fails_the_test(wrap: Any, is_kept: bool) -> None:
+    kept: list[asyncio.Future[Any]] = []
+
+    async def scenario(sim: Simulator) -> None:
+        kept.append(wrap(asserts_later(1)))
+        if not is_kept:
+            kept.clear()
+        await sim.advance("1m")
+
+    with pytest.raises(AssertionError, match="^assert 1 == 2"):
+        Simulator([]).run(scenario)
+
+
+def test_what_a_gather_raises_returns_or_gives_up_is_the_scenarios_own() -> None:
+    async def scenario(sim: Simulator) -> None:
+        with pytest.raises(AssertionError):
+            await asyncio.gather(asserts_later(1), asserts_later(1))
+        await asyncio.gather(asserts_later(1), return_exceptions=True)
+        asyncio.gather(hangs(1)).cancel()
+        await sim.advance("1m")
+
+    Simulator([]).run(scenario)
