@@ -49,7 +49,7 @@ def _candidate(replica: ReplicaView) -> Candidate:
         why_not = "it is repairing its log"
     elif "drained" in replica.flags:
         why_not = "it is drained, about to be stopped"
-    elif (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
+    elif not replica.keeps_up or (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
         why_not = f"it is {replica.lag_ops:,} ops behind"
     text = f"{replica.status}, {replica.lag_ops or 0:,} ops behind, version {replica.version}"
     return Candidate(replica, why_not or text, why_not)
@@ -71,7 +71,7 @@ def loss_of(view: GroupView, name: str) -> Loss | None:
         return None
     if view.primary is None:
         return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
-    there = [one for one in view.replicas if one.does_its_part and one is not lost]
+    there = [one for one in view.replicas if one.keeps_up and one is not lost]
     # AD-7: whoever was told that it may be stopped is perhaps about to be.
     left = [one.name for one in there if "drained" not in one.flags]
     leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]

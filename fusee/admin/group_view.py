@@ -13,6 +13,10 @@ from fusee.wire.operators import Status
 
 HAS_LOG = "has_log"
 """Flag of a blank replica whose directory has the log of an engine that ran alone."""
+CUT_OFF = "cut_off"
+"""Flag of a replica that is in the view of the primary, and does not answer its heartbeats."""
+BEHIND = "behind"
+"""Flag of a backup whose disk is so far behind that commits would wait for it."""
 
 
 class State(StrEnum):
@@ -38,6 +42,10 @@ class ReasonCode(StrEnum):
     REPLICA_REPAIRING = "replica_repairing"
     REPLICA_IN_OTHER_VIEW = "replica_in_other_view"
     """It is normal, in a view that is over, or has only begun."""
+    REPLICA_CUT_OFF = "replica_cut_off"
+    """It does not hear the primary, or is not heard by it."""
+    REPLICA_BEHIND = "replica_behind"
+    """It catches up, or its disk hangs."""
     STORES_DIFFER = "stores_differ"
     """It has seen run stores differ, and no quorum says yet which is right."""
     DISK_FULL = "disk_full"
@@ -117,7 +125,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """So many damaged parts of its log and superblock were made whole since it was started."""
     repaired_ago_ms: int | None = None
     flags: tuple[str, ...] = ()
-    """`abdicated`, `repairing`, `drained`, `full`, `has_log`."""
+    """`abdicated`, `repairing`, `drained`, `full`, `cut_off`, `behind`, `has_log`."""
     trouble: str | None = None
     text: str = ""
     """Of the trouble, for people."""
@@ -132,6 +140,11 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     def does_its_part(self) -> bool:
         """Whether it leads, or follows who does."""
         return self.role in (Part.PRIMARY, Part.BACKUP)
+
+    @property
+    def keeps_up(self) -> bool:
+        """Whether the next commit could rest on it (AD-9)."""
+        return self.does_its_part and BEHIND not in self.flags
 
 
 class Leader(msgspec.Struct, frozen=True):

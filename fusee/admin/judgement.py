@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.asked import Asked, Heard, Unheard, group_of
+from fusee.admin.backups import as_backup
 from fusee.admin.group_view import (
     HAS_LOG,
     SET_BACK,
@@ -30,13 +31,13 @@ from fusee.admin.newcomers import is_to_join, newcomers_of
 from fusee.admin.reasons import reason_of
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size
-from fusee.wire.operators import Status
+from fusee.wire.operators import PeerStanding, Status
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from fusee.log.superblock import Member
-    from fusee.wire.operators import PeerStanding, Standing
+    from fusee.wire.operators import Standing
 
 
 class _Answers(msgspec.Struct, frozen=True):
@@ -95,7 +96,6 @@ def judge(
     if leader is None:
         reasons.insert(0, _why_nobody_leads(answers, claims))
     newest = answers.newest.standing
-    normal = answers.normal_in(leader.standing.view) if leader is not None else 0
     return GroupView(
         cluster=newest.cluster,
         group_id=newest.group_id,
@@ -104,7 +104,7 @@ def judge(
         epoch=newest.epoch,
         quorum=answers.quorum,
         answering=len(answers.by_slot),
-        spare=max(0, normal - answers.quorum),
+        spare=max(0, sum(one.keeps_up for one in replicas) - answers.quorum),
         primary=_leader_of(leader.standing) if leader is not None else None,
         last_primary=_last_primary(answers) if leader is None else None,
         confirmed_op=_confirmed_op(leader.standing, answers.quorum) if leader is not None else None,
@@ -236,19 +236,8 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
     )
     if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
         return found
-    peer = _peer(leader.standing, member.slot)
-    if peer is not None:
-        found = msgspec.structs.replace(found, clock_ms=peer.clock_ms)
-    lag_ops = _lag_ops(leader.standing, peer, standing.durable_op)
-    if lag_ops == 0:  # Who has everything waits for nothing (AD-4).
-        return msgspec.structs.replace(found, role=Part.BACKUP, lag_ops=0, lag_bytes=0, lag_ms=0)
-    return msgspec.structs.replace(
-        found,
-        role=Part.BACKUP,
-        lag_ops=lag_ops,
-        lag_bytes=peer.lag_bytes if peer is not None else None,
-        lag_ms=peer.lag_ms if peer is not None else None,
-    )
+    peer = _peer(leader.standing, member.slot) or PeerStanding(member.slot)
+    return as_backup(found, peer, leader.standing.head_op)
 
 
 def _repaired_ago_ms(standing: Standing) -> int | None:
@@ -256,18 +245,6 @@ def _repaired_ago_ms(standing: Standing) -> int | None:
     if not standing.repaired:
         return None
     return max(0, standing.at_us - standing.repaired_at_us) // 1000
-
-
-def _lag_ops(leader: Standing, peer: PeerStanding | None, durable_op: int) -> int:
-    """Return how far a backup is behind the primary's log.
-
-    By the primary's word, and by its own as long as the primary has no ack of this view.
-    """
-    if peer is not None and peer.lag_ops is not None:
-        return peer.lag_ops
-    if peer is not None and peer.durable_op is not None:
-        durable_op = peer.durable_op
-    return max(0, leader.head_op - durable_op)
 
 
 def _peer(leader: Standing, slot: int) -> PeerStanding | None:

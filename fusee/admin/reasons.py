@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.group_view import SET_BACK, Part, Reason, ReasonCode, ReplicaView
+from fusee.admin.group_view import BEHIND, CUT_OFF, SET_BACK, Part, Reason, ReasonCode, ReplicaView
 from fusee.vr.clocks import APART_US_MAX
 from fusee.wire.operators import Status
 
@@ -24,6 +24,8 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
     if replica.status != Status.NORMAL:
         return Reason(ReasonCode.REPLICA_NOT_NORMAL, f"{name} in status {replica.status}", name)
+    if CUT_OFF in replica.flags:
+        return Reason(ReasonCode.REPLICA_CUT_OFF, f"{name} cut off from the primary", name)
     if leader is not None and replica.role is Part.NONE:
         text = f"{name} in view {replica.view}, which is not that of the primary"
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
@@ -33,6 +35,8 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:
         return Reason(ReasonCode.DISK_FULL, f"disk of {name} nearly full", name)
+    if BEHIND in replica.flags:
+        return Reason(ReasonCode.REPLICA_BEHIND, f"{name} far behind", name)
     apart_ms = replica.clock_ms or 0
     if abs(apart_ms) * 1000 > APART_US_MAX:
         way = "ahead" if apart_ms > 0 else "behind"

@@ -223,6 +223,7 @@ def _peer(peer: PeerStatus, head_op: int) -> PeerStanding:
         lag_ms=_whole(peer.lag_ms) if is_known else None,
         fault=peer.fault[:400],
         clock_ms=_whole(peer.clock_ms),
+        echo_ms=_whole(peer.echo_ms),
     )
 
 

@@ -214,6 +214,7 @@ class Watched:
         state = self._state
         heard_ns = self.heard_ns.get(slot)
         is_primary = state.is_primary and state.is_normal
+        echo_ns = state.heard_ns.get(slot, state.view_since_ns)
         acked_op = state.durable.get(slot, 0) if is_primary else None
         lag_bytes, lag_ms = self._behind(acked_op) if acked_op is not None else (None, None)
         return PeerStatus(
@@ -226,6 +227,7 @@ class Watched:
             lag_ms=lag_ms,
             clock_ms=clock_ms,
             fault=self._fault_of(slot),
+            echo_ms=max(0, self._clock.monotonic_ns() - echo_ns) / MS if is_primary else None,
         )
 
     def _fault_of(self, slot: int) -> str:

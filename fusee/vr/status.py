@@ -66,6 +66,8 @@ class PeerStatus(msgspec.Struct, frozen=True):
     """Why it does not speak for its member any more, in its own words (L-5)."""
     clock_ms: float | None = None
     """How far its wall clock is ahead of the middle one of the group. Only the primary is told."""
+    echo_ms: float | None = None
+    """Age of the newest heartbeat that it has answered. Only the primary knows."""
 
 
 class NodeStatus(msgspec.Struct, frozen=True):

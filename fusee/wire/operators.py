@@ -187,6 +187,8 @@ class PeerStanding(Message, frozen=True):
     """Why it does not speak for its member any more, in its own words."""
     clock_ms: int | None = None
     """How far its wall clock is ahead of the middle one of the group. Only the primary is told."""
+    echo_ms: Number | None = None
+    """Age of the newest heartbeat that it has answered. Only the primary knows."""
 
 
 class Opinion(Message, frozen=True):

@@ -1,0 +1,72 @@
+"""A backup may answer operators and be normal in its view, and still be of no use to a quorum."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from fusee.admin.candidates import candidates_of, loss_of
+from fusee.admin.judgement import judge
+from fusee.node.handover_line import HandoverLine
+from fusee.node.member_desk import MemberDesk
+from fusee.wire.operators import AskStanding, PeerStanding, Standing
+from tests.node.groups import Group
+from tests.support.standings import heard, standing
+from tests.wire.groups import replica
+
+
+def look(group):
+    """The group as `fusee cluster status` sees it."""
+    asked = []
+    for slot in range(3):
+        node = group.desks[slot].node
+        own = node.replica.state.table.members[slot]
+        me = replace(replica("abc"[slot]), incarnation=own.incarnation, own=own)
+        desk = MemberDesk(me, node, HandoverLine(node, lambda _: None, lambda _: None))
+        said = asyncio.run(desk.answer(AskStanding()))
+        assert isinstance(said, Standing)
+        asked.append(heard(said))
+    view = judge(asked)
+    assert view is not None
+    return view
+
+
+def may_be_lost(view):
+    losses = {one.slot: loss_of(view, one.name) for one in view.replicas}
+    return [slot for slot, loss in losses.items() if loss is not None and loss.is_bearable]
+
+
+@pytest.mark.parametrize("is_deaf", [True, False])
+def test_a_backup_that_is_cut_off_from_its_primary_either_way_is_none_to_spare(is_deaf):
+    group = Group()
+    primary = group.primary().slot
+    lonely, other = (primary + 1) % 3, (primary + 2) % 3
+    group.cut.add((primary, lonely) if is_deaf else (lonely, primary))
+    group.times.run(2_100)
+
+    view = look(group)
+    assert (view.state, view.spare) == ("degraded", 0)
+    assert [reason.code for reason in view.reasons] == ["replica_cut_off"]
+    assert may_be_lost(view) == [lonely]
+    assert [one.replica.slot for one in candidates_of(view) if one.is_eligible] == [other]
+
+    group.cut.clear()
+    group.times.run(30)
+    assert look(group).state == "healthy"
+
+
+@pytest.mark.parametrize(
+    ("lag_ops", "lag_ms", "is_far"),
+    [(1, 60_000, True), (50_000, None, True), (500, 80, False), (2, None, False)],
+)
+def test_a_backup_that_is_far_behind_is_none_to_spare(lag_ops, lag_ms, is_far):
+    peers = (PeerStanding(1, lag_ops=0), PeerStanding(2, lag_ops=lag_ops, lag_ms=lag_ms))
+
+    view = judge([heard(standing(0, peers=peers)), heard(standing(1)), heard(standing(2))])
+
+    assert view is not None
+    assert [reason.code for reason in view.reasons] == ["replica_behind"] * is_far
+    assert (view.spare, may_be_lost(view)) == ((0, [2]) if is_far else (1, [0, 1, 2]))
+    assert not (is_far and candidates_of(view)[-1].is_eligible)
