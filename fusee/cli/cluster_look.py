@@ -62,9 +62,10 @@ def status(target: GroupTarget, output: str, every_s: float | None) -> None:
     long a replica took to answer this command.
     """
     earlier: dict[bytes, Heard] = {}
+    known = target
     while True:
-        asked = asyncio.run(ask_group(target.seeds, target.tls))
-        view = target.judged(asked, tuple(earlier.values()))
+        asked = asyncio.run(ask_group(known.seeds, known.tls))
+        view = known.judged(asked, tuple(earlier.values()))
         is_line = every_s is not None and output == JSON
         _print_look(asked, view, output, is_line=is_line, clears=every_s is not None)
         if every_s is None:
@@ -73,6 +74,8 @@ def status(target: GroupTarget, output: str, every_s: float | None) -> None:
             if EXITS[view.state]:
                 raise click.exceptions.Exit(EXITS[view.state])
             return
+        if view is not None and view.is_initialised:
+            known = target.of(view)
         earlier |= {one.standing.incarnation: one for one in asked if isinstance(one, Heard)}
         time.sleep(every_s)
 

@@ -50,8 +50,9 @@ class GroupTarget(msgspec.Struct, frozen=True):
         return judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
 
     def of(self, view: GroupView) -> GroupTarget:
-        """Return the same replicas, as those of the group that was seen and of no other."""
-        return msgspec.structs.replace(self, group_id=view.group_id)
+        """Return the group that was seen and no other, to be found though its seeds are lost."""
+        seeds = tuple(dict.fromkeys((*self.seeds, *(one.address for one in view.replicas))))
+        return msgspec.structs.replace(self, seeds=seeds, group_id=view.group_id)
 
 
 def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:

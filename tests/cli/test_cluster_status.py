@@ -203,10 +203,10 @@ def test_a_lone_engine_s_directory_names_no_replica(fusee, shop_dir):
 
 
 @pytest.mark.real
-def test_watch_prints_a_line_a_look_and_remembers_what_it_saw(start_fusee):
+def test_watch_prints_a_line_a_look_outlives_its_seed_and_remembers_what_it_saw(start_fusee):
     with staged(view=13) as group:
         process = start_fusee(
-            "cluster", "status", "--watch", "0.1", "-o", "json", "--seed", group.addresses[1]
+            "cluster", "status", "--watch", "0.1", "-o", "json", "--seed", group.addresses[0]
         )
         assert json.loads(process.stdout.readline())["state"] == "healthy"
         group.kill(0)
@@ -216,6 +216,7 @@ def test_watch_prints_a_line_a_look_and_remembers_what_it_saw(start_fusee):
         process.send_signal(signal.SIGINT)
         process.communicate(timeout=300)
     assert process.returncode == 130
+    assert look["state"] == "degraded"
     assert look["replicas"][0]["last_known"]["view"] == 13
 
 
