@@ -46,8 +46,10 @@ class GroupTarget(msgspec.Struct, frozen=True):
         return view
 
     def judged(self, asked: Sequence[Asked], earlier: Sequence[Heard] = ()) -> GroupView | None:
-        """Return the same, None when nobody answered."""
-        return judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
+        """Return the same, None when nobody of the group answered."""
+        view = judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
+        # A group that is known to be there is not to be founded, whoever answers in its place.
+        return None if self.group_id and view is not None and not view.is_initialised else view
 
     def of(self, view: GroupView) -> GroupTarget:
         """Return the group that was seen and no other, to be found though its seeds are lost."""
@@ -58,7 +60,7 @@ class GroupTarget(msgspec.Struct, frozen=True):
 def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
     """Say who was asked, and what to look at."""
     silent = [one for one in asked if not isinstance(one, Heard)]
-    lines = "".join(f"\n  {one.text}" for one in silent)
+    lines = "".join(f"\n  {_text_of(one)}" for one in asked)
     if any(one.trouble is Trouble.NOT_AUTHORISED for one in silent):
         return CommandFailed(
             ExitCode.NOT_AUTHORISED,
@@ -69,6 +71,13 @@ def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
         ExitCode.UNREACHABLE,
         f"no replica answers; is its process running, and the address right?{lines}",
     )
+
+
+def _text_of(one: Asked) -> str:
+    if not isinstance(one, Heard):
+        return one.text
+    said = one.standing
+    return f"{said.name} answers at {one.address}, in status {said.status}, and is no member"
 
 
 def failure_of_call(error: NoAnswer) -> CommandFailed:
@@ -203,4 +212,5 @@ def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:
             f"{directory} belongs to an engine that runs alone; name a replica with --seed ADDRESS",
         )
     addresses = tuple(member.address for member in members)
-    return GroupTarget(addresses, tls, members[superblock.slot].name, superblock.group_id)
+    own = superblock.own
+    return GroupTarget(addresses, tls, own.name if own is not None else "", superblock.group_id)

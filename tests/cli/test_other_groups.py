@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from fusee.io.founding import Founded, new_learner
 from fusee.wire.operators import AskStanding
-from tests.support.clusters import found
+from tests.support.clusters import NAMES, found, make_directory
 from tests.support.desks import staged
-from tests.support.standings import table
+from tests.support.standings import GROUP, blank, table
 
 
 def lead_into(group, other):
@@ -48,3 +49,21 @@ def test_a_directory_that_is_named_counts_more_than_the_seeds_of_the_environment
         assert not other.asked
     assert result.exit_code == 7
     assert f"connection refused at {addresses['a']}" in result.stderr
+
+
+def test_a_group_of_which_only_an_empty_directory_answers_is_not_to_be_founded(fusee, tmp_path):
+    with staged() as group:
+        found(tmp_path, dict(zip(NAMES, group.addresses, strict=True)))
+        group.standings[1] = blank(1)
+        group.kill(0, 2)
+        result = fusee("cluster", "status", "--dir", tmp_path / "a")
+    assert "cluster init" not in result.output
+    assert result.exit_code == 7
+    assert f"r1 answers at {group.addresses[1]}, in status blank, and is no member" in result.stderr
+
+
+def test_the_directory_of_who_is_to_join_names_its_group(fusee, tmp_path):
+    with staged(size=1) as group:
+        learner = new_learner(Founded(GROUP), 1, group.standings[0].members, table()[2])
+        make_directory(tmp_path / "r2", learner)
+        assert fusee("cluster", "status", "--dir", tmp_path / "r2").exit_code == 0

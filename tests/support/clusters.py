@@ -22,7 +22,7 @@ from fusee.embed.programs import Registry
 from fusee.io.calibration import calibrate
 from fusee.io.file_device import FileDevice
 from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
+from fusee.io.log_files import NewGroup, format_directory
 from fusee.io.surroundings import Surroundings
 from fusee.log.superblock import Member
 from fusee.vr.state import Timing
@@ -61,20 +61,24 @@ def free_addresses() -> dict[str, str]:
     return {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3), strict=True)}
 
 
-def found(directories: Path) -> dict[str, str]:
+def found(directories: Path, addresses: dict[str, str] | None = None) -> dict[str, str]:
     """Make the directories of a new group, one named for each replica; return the addresses."""
-    addresses = {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3), strict=True)}
+    addresses = addresses or free_addresses()
     members = tuple(
         Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(NAMES)
     )
     founded = Founded(os.urandom(16))
     for member in members:
-        place = directories / member.name
-        place.mkdir()
-        device = FileDevice(place, calibrate(place).method, 0)
-        format_directory(device, new_member(founded, members, member.slot), now_us=0)
-        device.close()
+        make_directory(directories / member.name, new_member(founded, members, member.slot))
     return addresses
+
+
+def make_directory(place: Path, new: NewGroup) -> None:
+    """Make the directory of a member, or of who is to be one."""
+    place.mkdir()
+    device = FileDevice(place, calibrate(place).method, 0)
+    format_directory(device, new, now_us=0)
+    device.close()
 
 
 class Replicas:
