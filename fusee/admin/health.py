@@ -151,7 +151,13 @@ def _founded(vitals: Vitals, asked: Asked) -> str:
 
 
 def _serving(vitals: Vitals, asked: Asked) -> str:
-    return "takes no new work: it closes" if vitals.stage is Stage.CLOSING else ""
+    if vitals.stage is Stage.CLOSING:
+        return "takes no new work: it closes"
+    status = vitals.status
+    # Where nobody else can lead it still does (GN-8), and a balancer may know of nobody else.
+    if status is not None and status.is_drained and not status.is_leading:
+        return "is drained, about to be stopped"
+    return ""
 
 
 def _view(vitals: Vitals, asked: Asked) -> str:

@@ -117,7 +117,7 @@ class MemberDesk:
             head_op=status.head_op,
             durable_op=status.durable_op,
             commit_op=status.commit_op,
-            is_drained=self._node.passing.is_drained,
+            is_drained=status.is_drained,
             undecided=_undecided(self._node.replica.state),
             peers=tuple(_peer(peer, status.head_op) for peer in status.peers),
             stopped=status.stopped[:400],
@@ -161,7 +161,7 @@ class MemberDesk:
     def _drain(self, asked: Drain) -> Begun | No:
         if asked.group_id != self._me.group_id:
             return No(NoReason.OTHER_GROUP, f"{self._name} is not of this group")
-        self._node.passing.is_drained = asked.is_drained
+        self._node.watched.is_drained = asked.is_drained
         return Begun()
 
     def _leave_view(self, asked: LeaveView) -> Begun | No:

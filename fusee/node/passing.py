@@ -19,8 +19,6 @@ class Passing:
     """One member's view of its successors. Belongs to the node's thread."""
 
     def __init__(self, state: ReplicaState, watched: Watched, clock: Clock) -> None:
-        self.is_drained = False
-        """It is about to be stopped, and gives the lead to another member if it gets it."""
         self.target: tuple[int, int] | None = None
         """Who is to lead next, and until when this primary waits for its commits first."""
         self._state = state
@@ -66,7 +64,7 @@ class Passing:
 
     def passes_on(self) -> bool:
         """Whether the lead that this member has just got goes to another one at once."""
-        is_unwilling = self.is_drained and bool(self._state.others)
+        is_unwilling = self._watched.is_drained and bool(self._state.others)
         if self.target is None and is_unwilling and self._may_pass():
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None

@@ -38,6 +38,8 @@ class Watched:
 
     def __init__(self, state: ReplicaState, clock: Clock) -> None:
         self.is_leading = False
+        self.is_drained = False
+        """It is about to be stopped, and gives the lead to another member if it gets it."""
         self.stopped = ""
         self.connected: set[int] = set()
         self.asked_by = ""
@@ -183,6 +185,7 @@ class Watched:
             repaired=self._repaired,
             repaired_at_us=self._repaired_at_us,
             is_disputed=self._disputed_op > 0,
+            is_drained=self.is_drained,
         )
 
     def _primary_heard_ms(self) -> float | None:

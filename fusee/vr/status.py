@@ -117,6 +117,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """When the last of them was seen to be, by the wall clock."""
     is_disputed: bool = False
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
+    is_drained: bool = False
+    """An operator has said that it is about to be stopped."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -8,11 +8,13 @@ import json
 import pytest
 
 from fusee import Cluster, Context, Engine, workflow
+from fusee.admin import caller
 from fusee.admin.health import PROBES
 from fusee.embed.assembly import assemble_memory
 from fusee.embed.programs import Registry
 from fusee.io.clock import SystemClock
 from fusee.io.surroundings import Surroundings
+from fusee.wire.operators import Drain
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses, free_ports, replicas
 from tests.support.probes import ask, probe, until_code, until_said
@@ -198,3 +200,22 @@ async def test_a_replica_that_drains_gets_no_traffic_and_lives(tmp_path):
         assert (await ask(health[first], "/livez"))[0] == 200
         finish.set()
         await closing
+
+
+@pytest.mark.real
+@in_loop
+async def test_a_replica_that_an_operator_has_drained_gets_no_traffic_unless_it_leads(tmp_path):
+    health = free_addresses()
+    async with replicas(tmp_path, doubled, health=health) as group:
+        first = await group.primary()
+        backup = next(name for name in NAMES if name != first)
+        group_id = (await group.standing(first)).group_id
+
+        for name in (first, backup):
+            await caller.ask(group.addresses[name], Drain(group_id), timeout_s=60)
+
+        assert "[-]serving failed: is drained" in (await ask(health[backup], "/readyz"))[1]
+        assert (await ask(health[backup], "/livez"))[0] == 200
+        await until_code(health[first], "/primary", 200)
+        await caller.ask(group.addresses[backup], Drain(group_id, is_drained=False), timeout_s=60)
+        await until_code(health[backup], "/readyz", 200)
