@@ -89,7 +89,8 @@ async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float
     members = who_suspects(view)
     await suspect(target, view, members)
     # Where none is normal the view change is under way, and ends with a view that is not begun.
-    ended_view = max((member.view or 0 for member in members), default=-1)
+    last_view = view.last_primary.view if view.last_primary is not None else 0
+    ended_view = max((member.view or 0 for member in members), default=last_view)
     return await until_ended(target, view, ended_view, 0, timeout_s)
 
 

@@ -96,15 +96,11 @@ def drain(
         asyncio.run(set_drained(target, view, replica, is_drained=False))
         click.echo(f"{replica.name} may lead again")
         return
-    loss = _bearable_loss(view, replica)
-    try:
-        move = plan_move(view, None) if loss.leads else None
-    except CannotMove as error:
-        raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+    _plan_loss(view, replica)
     asyncio.run(set_drained(target, view, replica, is_drained=True))
     try:
         # AD-7: of two that are drained at once the later one finds the other here.
-        loss = _bearable_loss(target.look(), replica)
+        loss, move = _plan_loss(target.of(view).look(), replica)
     except CommandFailed:
         asyncio.run(set_drained(target, view, replica, is_drained=False))
         raise
@@ -114,13 +110,16 @@ def drain(
     click.echo(f"{replica.name} may be stopped: {loss.text}")
 
 
-def _bearable_loss(view: GroupView, replica: ReplicaView) -> Loss:
-    """Return what the loss of a replica means now. Fails with 5 if the group would stop."""
+def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, Move | None]:
+    """Return what the loss of a replica means now, and the handover before it. Fails with 5."""
     loss = loss_of(view, replica.name)
     if loss is None or not loss.is_bearable:
         why = "it is no member any more" if loss is None else f"without {replica.name} {loss.text}"
         raise CommandFailed(ExitCode.REFUSED, f"refused: {why}. Nothing was changed")
-    return loss
+    try:
+        return loss, plan_move(view, None) if loss.leads else None
+    except CannotMove as error:
+        raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
 
 
 async def _give_way(

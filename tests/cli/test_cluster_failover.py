@@ -247,6 +247,27 @@ def test_a_drain_that_is_refused_has_changed_nothing(fusee):
         assert not group.standings[0].is_drained
 
 
+def test_who_got_the_lead_just_before_it_was_drained_hands_it_over(fusee):
+    with staged(view=11) as group:
+        drain = handing_over(group)
+
+        def answer(slot, question):
+            if isinstance(question, Drain):
+                begin_view(group, 12)
+            return drain(slot, question)
+
+        group.on_question = answer
+        result = run(fusee, group, "node", "drain", "--replica", "r0")
+    assert result.stdout.startswith("r1 leads now, view 13\nr0 may be stopped")
+
+
+def test_a_view_change_that_is_under_way_can_be_followed_as_it_is_said(fusee):
+    with staged(view=13, log_view=12, status=Status.VIEW_CHANGE, is_leading=False) as group:
+        result = run(fusee, group, "cluster", "failover", "--unplanned", "--timeout", "0.01")
+    assert result.exit_code == 6
+    assert result.stderr.endswith("fusee cluster failover --follow 12\n")
+
+
 def test_drain_is_refused_where_the_group_would_stop(fusee):
     with staged() as group:
         group.kill(2)
