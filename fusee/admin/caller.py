@@ -9,10 +9,13 @@ which address, for how long, and what to look at.
 from __future__ import annotations
 
 import asyncio
-import errno
 import socket
 import ssl
 import time
+from concurrent.futures import Future
+from contextlib import suppress
+from ipaddress import ip_address
+from threading import Thread
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
@@ -39,7 +42,6 @@ _ROUNDS = 3
 _READ_BYTES = 64 * 1024
 _OUT_OF_DATE = (9, 10)
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
-_REFUSED = f"[Errno {errno.ECONNREFUSED}]"
 _encode_hello = msgspec.msgpack.Encoder().encode
 _decode_welcome: Callable[[Body], AdminWelcome | Refused] = body_decoder(AdminWelcome | Refused)
 
@@ -131,13 +133,7 @@ class _Call:
         self._writer: asyncio.StreamWriter | None = None
 
     async def ask(self, question: Question) -> Answer:
-        host, port = split_address(self._address)
-        reader, self._writer = await asyncio.open_connection(
-            host,
-            port,
-            ssl=self._tls.calling if self._tls is not None else None,
-            server_hostname="" if self._tls is not None else None,
-        )
+        reader, self._writer = await self._connect(*split_address(self._address))
         decoder = FrameDecoder()
         hello = AdminHello(ADMIN_FORMAT)
         self._writer.write(encode_frame(FrameKind.HELLO, _encode_hello(hello)))
@@ -157,6 +153,24 @@ class _Call:
     def close(self) -> None:
         if self._writer is not None:
             self._writer.transport.abort()  # Everything was said; TLS would wait for a goodbye.
+
+    async def _connect(
+        self, name: str, port: int
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        errors: list[OSError] = []
+        for host in await _hosts_of(name):
+            try:
+                return await asyncio.open_connection(
+                    host,
+                    port,
+                    ssl=self._tls.calling if self._tls is not None else None,
+                    server_hostname="" if self._tls is not None else None,
+                )
+            except (ssl.SSLError, ConnectionResetError):
+                raise  # Somebody is there.
+            except OSError as error:
+                errors.append(error)
+        raise next((one for one in errors if isinstance(one, ConnectionRefusedError)), errors[0])
 
     def _check_welcome(self, body: bytes) -> None:
         said = _decode_welcome(body)
@@ -179,6 +193,27 @@ class _Call:
         return frame.kind, frame.body
 
 
+async def _hosts_of(name: str) -> list[str]:
+    """Return the addresses of a name.
+
+    Not by the loop's own threads: it waits for them when it ends, as long as a name server likes.
+    """
+    with suppress(ValueError):
+        return [str(ip_address(name))]
+    found: Future[list[str]] = Future()
+    found.set_running_or_notify_cancel()
+
+    def look_up() -> None:
+        try:
+            places = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
+            found.set_result([str(place[4][0]) for place in places])
+        except (OSError, ValueError) as error:
+            found.set_exception(error)
+
+    Thread(target=look_up, name="fusee-name", daemon=True).start()
+    return await asyncio.wrap_future(found)
+
+
 def _told(error: OSError, address: str, tls: Tls | None) -> tuple[Trouble, str]:
     """Say what an error of a connection means for whoever looks after the replica."""
     match error:
@@ -195,8 +230,7 @@ def _told(error: OSError, address: str, tls: Tls | None) -> tuple[Trouble, str]:
             return Trouble.NOT_AUTHORISED, text
         case ssl.SSLError():
             return Trouble.NOT_UNDERSTOOD, f"{address} does not speak TLS ({error.reason})"
-        case _ if _REFUSED in str(error):
-            # A host of two addresses is refused twice, in one error without a number.
+        case ConnectionRefusedError():
             return Trouble.CONNECTION_REFUSED, f"connection refused at {address}"
         case socket.gaierror():
             return Trouble.NO_ROUTE, f"{address}: no such host ({error.strerror})"

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import threading
 from contextlib import suppress
 from functools import partial
 
@@ -16,7 +18,7 @@ from fusee.base.limits import VISITS_MAX
 from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.operators import AskHistory, AskStanding, No, decode_answer, encode
-from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, let_pass, until
+from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
 from tests.support.desks import GivenDesk, listening, staged
 from tests.support.standings import standing
 
@@ -88,6 +90,31 @@ async def test_an_address_that_leads_nowhere_is_no_route(address):
     error = await trouble_of(address)
     assert error.trouble is Trouble.NO_ROUTE
     assert address in str(error)
+
+
+def test_a_name_server_that_hangs_does_not_keep_who_asks_from_ending(monkeypatch):
+    has_ended, has_answered = threading.Event(), threading.Event()
+
+    def hang(*args, **kwargs):
+        has_ended.wait(TIME_LIMIT_S)
+        has_answered.set()
+        raise socket.gaierror
+
+    monkeypatch.setattr(socket, "getaddrinfo", hang)
+    (one,) = asyncio.run(ask_group(["r0.example:7001"], member_s=0.05))
+    assert not has_answered.is_set()
+    has_ended.set()
+    assert isinstance(one, Unheard)
+
+
+@in_loop
+async def test_each_address_of_a_name_is_tried(monkeypatch):
+    async with listening(GivenDesk(lambda question: standing(1))) as address:
+        both = [(0, 0, 0, "", (host, 0)) for host in ("::1", "127.0.0.1")]
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **kwargs: both)
+        named = address.replace("127.0.0.1", "r1.example")
+        assert await ask(named, AskStanding()) == standing(1)
+    assert (await trouble_of(named)).trouble is Trouble.CONNECTION_REFUSED
 
 
 # ---------------------------------------------------------------- the listener's side
