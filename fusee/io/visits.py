@@ -57,7 +57,7 @@ class Visit(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Bytes have come."""
         self._decoder.feed(data)
-        if self._answering is not None:
+        if self._answering is not None or self._is_full:
             # A visitor cannot make us keep more than this. Who waits as it should is read on:
             # else nobody would notice that it has hung up, and what it waits for would go on.
             self._transport.pause_reading()
