@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ipaddress import ip_address
 from pathlib import Path
 
-from fusee.base.addresses import split_address
+from fusee.base.addresses import join_address, split_address
 from fusee.base.names import LABEL
 from fusee.io.tls import Tls, TlsFiles
 from fusee.vr.quorum import GROUP_SIZES
@@ -58,20 +58,26 @@ class Cluster:
         self.replicas = dict(replicas)
         self.listen = None if listen is None else split_address(listen)
         self.certificates = None if certificates is None else Path(certificates)
-        if self.certificates is None and not plain:
-            far = [
-                f"replica {name} is not on this machine"
-                for name, (host, _) in addresses.items()
-                if not _is_loopback(host)
-            ]
-            if self.listen is not None and not _is_loopback(self.listen[0]):
-                far.append(f"listen={listen!r} lets other machines in")
-            if far:
-                raise ValueError(
-                    f"{far[0]} and there are no certificates: pass"
-                    " certificates=DIR (`fusee cluster certs` makes some to try it), or plain=True"
-                    " where the network is secured otherwise"
-                )
+        self._plain = plain
+        self.check_secured(replicas)
+
+    def check_secured(self, replicas: Mapping[str, str]) -> None:
+        """Raise ValueError if these addresses need TLS, and neither it nor `plain` was given."""
+        if self.certificates is not None or self._plain:
+            return
+        far = [
+            f"replica {name} is not on this machine"
+            for name, address in replicas.items()
+            if not _is_loopback(split_address(address)[0])
+        ]
+        if self.listen is not None and not _is_loopback(self.listen[0]):
+            far.append(f"listen={join_address(*self.listen)!r} lets other machines in")
+        if far:
+            raise ValueError(
+                f"{far[0]} and there are no certificates: pass"
+                " certificates=DIR (`fusee cluster certs` makes some to try it), or plain=True"
+                " where the network is secured otherwise"
+            )
 
     def tls(self) -> Tls | None:
         """Return what secures the connections, None without certificates. Raises `TlsRefused`."""

@@ -303,4 +303,5 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
                 member.address,
                 said,
             )
+    cluster.check_secured({one.name: one.address for one in (*superblock.members, own)})
     return self_of(superblock, cluster.name, __version__)

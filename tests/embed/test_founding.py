@@ -203,3 +203,12 @@ async def test_an_address_of_another_machine_is_refused_by_name(tmp_path):
             tmp_path / "a", workflows=[doubled], cluster=Cluster("a", far, plain=True)
         ):
             pass
+
+
+@in_loop
+async def test_a_table_of_other_machines_needs_certificates_whatever_the_code_says(tmp_path):
+    here = free_addresses()
+    await asyncio.to_thread(made, tmp_path, {**here, "b": "192.0.2.1:7001"})
+    with pytest.raises(ValueError, match="b is not on this machine and there are no certificates"):
+        async with Engine.open(tmp_path / "a", workflows=[doubled], cluster=Cluster("a", here)):
+            pass
