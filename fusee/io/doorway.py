@@ -113,10 +113,10 @@ class Doorway:
                 ssl=self._tls,
                 ssl_handshake_timeout=self._handshake_s,
             )
-        except ssl.SSLError as error:
+        except (ssl.SSLError, ConnectionAbortedError) as error:  # The latter: it was too slow.
             self._on_refused(who, "no TLS", str(error))
         except OSError:
-            pass  # It has left, or was too slow.
+            pass  # It has left.
 
 
 def _bind(places: Iterable[tuple[int, tuple[Any, ...]]]) -> list[socket.socket]:

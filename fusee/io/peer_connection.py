@@ -231,6 +231,7 @@ class PeerConnection(asyncio.Protocol):
 
     def _hello_is_due(self) -> None:
         self._deadline = None
+        self.session.finish()
         self.abort()
 
     def _forget_deadline(self) -> None:

@@ -29,9 +29,9 @@ from fusee.base.addresses import join_address, split_address
 from fusee.base.limits import STRANGERS_MAX, VISITS_MAX
 from fusee.io.doorway import Doorway
 from fusee.io.peer_connection import HELLO_S, PeerConnection
+from fusee.io.refusals import Refusals
 from fusee.io.renewal import Renewal
 from fusee.io.visits import Visit
-from fusee.sdk.logs import logger
 from fusee.vr.table import FIRST_EPOCH, GUESTS_FROM
 from fusee.wire.hello import Purpose, number_of
 from fusee.wire.session import Session
@@ -50,7 +50,6 @@ if TYPE_CHECKING:
     from fusee.wire.hello import Self
     from fusee.wire.session import Heard
 
-LOGGER = logger("fusee.peers")
 AGAIN_S_MIN, AGAIN_S_MAX = 0.005, 0.2
 STAYS_AWAY_S = 0.5
 """How long a member with a smaller slot may be missing before it is called itself."""
@@ -58,7 +57,6 @@ CALL_S = 2.0
 """How long a call may take to be answered by the other's machine."""
 VISITS_END_S = 0.5
 """How long closing waits for answers that are on their way to operators."""
-_KNOWN_MAX = 256
 
 
 class PeersOwner(Protocol):
@@ -97,7 +95,7 @@ class Peers:
     ) -> None:
         self.me = me
         """What the next hello says; connections that are agreed stay."""
-        self.refused: Counter[str] = Counter()
+        self.refused = Refusals()
         """Connections that were refused or ended by a fault, by reason."""
         self.dropped: Counter[int] = Counter()
         """Messages that found no connection or no room, by slot."""
@@ -112,9 +110,8 @@ class Peers:
         self._all: dict[PeerConnection, None] = {}  # In the order in which they were made.
         self._calls: dict[tuple[int, Purpose, str, int], asyncio.Task[None]] = {}
         listening = tls.listening if tls is not None else None
-        self._door = Doorway(self._connection, self._refuse, listening, hello_s)
+        self._door = Doorway(self._connection, self.refused.note, listening, hello_s)
         self._renewal = Renewal(tls, self) if tls is not None else None
-        self._known: set[tuple[str, str]] = set()
         self._has_failed = False
 
     @property
@@ -279,7 +276,7 @@ class Peers:
             is_tls = isinstance(error, ssl.SSLError)
             if is_tls or not isinstance(error, OSError):  # Time may not mend it.
                 connection.address = join_address(host, port)
-                self._refuse(connection.address, "no TLS" if is_tls else "no call", str(error))
+                self.refused.note(connection.address, "no TLS" if is_tls else "no call", str(error))
             return None
         except asyncio.CancelledError:
             connection.given_up()
@@ -309,7 +306,7 @@ class Peers:
             # The oldest goes: a member says its hello at once, and must not be kept out by others.
             oldest = strangers[0]
             del self._all[oldest]  # Its end comes later, and more may connect before that.
-            self._refuse(oldest.address, "too many without a hello")
+            self.refused.note(oldest.address, "too many without a hello")
             oldest.abort()
 
     def agreed(self, connection: PeerConnection) -> None:
@@ -320,7 +317,7 @@ class Peers:
             if self._lines is not None and self._may_have(peer.slot, peer.purpose):
                 self._lines.agreed(connection, peer.slot)
             else:
-                self._refuse(connection.address, "no calls here")
+                self.refused.note(connection.address, "no calls here")
                 connection.abort()
             return
         before = self._up.get(peer.slot)
@@ -333,7 +330,7 @@ class Peers:
         """An operator's command is there."""
         self._all.pop(connection, None)
         if self._desk is None or len(self._visits) >= VISITS_MAX:
-            self._refuse(
+            self.refused.note(
                 connection.address, "too many operators" if self._desk else "no operators here"
             )
             transport.abort()
@@ -342,7 +339,7 @@ class Peers:
         def on_end(visit: Visit, bad: BadFrame | None) -> None:
             self._visits.pop(visit, None)
             if bad is not None:
-                self._refuse(connection.address, str(bad.fault), str(bad))
+                self.refused.note(connection.address, str(bad.fault), str(bad))
 
         visit = Visit(transport, connection.session.take_decoder(), self._desk, on_end)
         self._visits[visit] = None
@@ -368,7 +365,7 @@ class Peers:
         self._all.pop(connection, None)
         ended, peer = connection.session.ended, connection.session.peer
         if ended is not None:
-            self._refuse(connection.address, str(ended.reason), ended.text)
+            self.refused.note(connection.address, str(ended.reason), ended.text)
         if (lines := self._lines_of(connection)) is not None:
             lines.ended(connection)
         if peer is None or not self.connected_to(connection):
@@ -391,10 +388,3 @@ class Peers:
         if not self._has_failed:
             self._has_failed = True
             self._owner.on_failure(error)
-
-    def _refuse(self, address: str, reason: str, text: str = "") -> None:
-        self.refused[reason] += 1
-        key = (reason, address.rpartition(":")[0])
-        if key not in self._known and len(self._known) < _KNOWN_MAX:
-            self._known.add(key)
-            LOGGER.warning("connection with %s: %s%s", address, reason, f": {text}" if text else "")

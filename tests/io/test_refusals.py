@@ -1,0 +1,44 @@
+"""Whoever is not let in is counted, and logged once."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import suppress
+
+import pytest
+
+from fusee.io.dev_certificates import Authority
+from fusee.io.refusals import HOSTS_MAX, Refusals
+from fusee.io.tls import Tls
+from tests.io.test_peers import group
+from tests.support.aio import in_loop, spin
+from tests.wire.groups import replica
+
+
+@pytest.mark.parametrize(("data", "reason"), [(b"fz\x01", "cut off"), (b"\x16\x03", "no TLS")])
+@in_loop
+async def test_who_stops_short_and_stays_is_counted(data, reason, tmp_path, caplog):
+    authority = Authority("orders")
+    authority.write(tmp_path)
+    tls = {"b": Tls(authority.issue(tmp_path, "b"))} if reason == "no TLS" else None
+    async with group(replica("b"), tls=tls, hello_s=0.05) as ((b,), ports):
+        for _ in range(2):
+            stranger = socket.create_connection(("127.0.0.1", ports[1]))
+            stranger.send(data)
+            reader, writer = await asyncio.open_connection(sock=stranger)
+            with suppress(ConnectionResetError):
+                await reader.read()
+            writer.close()
+        await spin()
+        assert b.peers.refused == {reason: 2}
+    assert sum(reason in line for line in caplog.messages) == 1
+
+
+def test_many_strangers_neither_drown_the_log_nor_silence_it(caplog):
+    refused = Refusals()
+    for number in range(1_000):
+        refused.note(f"scanner-{number}:80", "not a frame")
+    refused.note("10.0.4.11:4711", "other_incarnation")
+    assert len(caplog.records) == HOSTS_MAX + 1
+    assert "other_incarnation" in caplog.text
