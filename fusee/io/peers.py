@@ -170,6 +170,7 @@ class Peers:
         for connection in list(self._all):
             before = connection.session.peer
             if before is None:
+                connection.session.me = self.me
                 continue
             slot = before.slot % GUESTS_FROM
             number = number_of(self.me, slot, before.incarnation, before.purpose)

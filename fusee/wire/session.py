@@ -87,7 +87,8 @@ class Session:
         self.peer: Peer | None = None
         self.visitor: AdminHello | None = None
         self.ended: Ended | None = None
-        self._me = me
+        self.me = me
+        """By this a hello is judged: who goes by another table before it comes says so here."""
         self._names = names
         self._wants = wants
         self._purpose = purpose
@@ -143,7 +144,7 @@ class Session:
     def frame_of(self, message: AnyMessage) -> bytes:
         """Return the bytes that carry a message to this peer. The session is agreed."""
         assert self.peer is not None, "nobody has been let in yet"
-        return message_frame(self._me.group_id, encode_message(message))
+        return message_frame(self.me.group_id, encode_message(message))
 
     # ------------------------------------------------------------ the hello
 
@@ -159,16 +160,16 @@ class Session:
         if isinstance(hello, AdminHello):
             self._answer_admin(hello)
             return
-        said = answer(self._me, hello, self._names)
+        said = answer(self.me, hello, self._names)
         self._say(said)
         if isinstance(said, Refused):
             self.ended = Ended(said.reason, said.text)
         else:
-            number = number_of(self._me, hello.slot, hello.incarnation, hello.purpose)
+            number = number_of(self.me, hello.slot, hello.incarnation, hello.purpose)
             self._agree(Peer(number, hello.incarnation, hello.epoch, hello.purpose))
 
     def _answer_admin(self, hello: AdminHello) -> None:
-        said = answer_admin(self._me, hello, self._names)
+        said = answer_admin(self.me, hello, self._names)
         self._say(said)
         if isinstance(said, Refused):
             self.ended = Ended(said.reason, said.text)
@@ -179,11 +180,11 @@ class Session:
         if isinstance(said, Refused):
             self.ended = Ended(said.reason, said.text, is_refusal_of_theirs=True)
             return
-        refused = check_welcome(self._me, wants, said, self._names)
+        refused = check_welcome(self.me, wants, said, self._names)
         if refused is not None:
             self.ended = Ended(refused.reason, refused.text)
         else:
-            number = number_of(self._me, said.slot, said.incarnation, self._purpose)
+            number = number_of(self.me, said.slot, said.incarnation, self._purpose)
             self._agree(Peer(number, said.incarnation, said.epoch, self._purpose))
 
     def _agree(self, peer: Peer) -> None:
@@ -202,7 +203,7 @@ class Session:
         if kind is FrameKind.CALL:
             return body
         try:
-            return decode_message(opened(self._me.group_id, body))
+            return decode_message(opened(self.me.group_id, body))
         except BadMessage as error:
             raise BadFrame(FrameFault.BAD_BODY, str(error)) from None
 

@@ -327,3 +327,18 @@ async def test_a_learner_keeps_its_connection_when_it_becomes_a_member():
         assert a.peers.connected == {2}
         c.peers.send(0, view(2))
         await until(lambda: (2, view(2)) in a.heard)
+
+
+@in_loop
+async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connection():
+    async with group(replica("c")) as ((c,), ports):
+        replaced = Session(replica("a"), None, wants=2)
+        reader, writer = await asyncio.open_connection("127.0.0.1", ports[2])
+        await until(lambda: bool(c.peers._all))
+
+        c.peers.meet(Table(2, members(a=1)), ())
+        writer.write(replaced.take_output())
+        await reader.read(1)
+
+        writer.close()
+        assert not c.came
