@@ -141,10 +141,11 @@ class Peers:
         Members with a smaller slot are left out: they call. But who has missed a change of members
         may not know where this one is; then it is called when it has not come for a while.
         """
+        is_member = any(row.incarnation == self.me.incarnation for row in self.me.members)
         wanted = {
             (slot, purpose, *address)
             for slot, address in addresses.items()
-            for purpose in Purpose
+            for purpose in (Purpose if is_member else (Purpose.PROTOCOL,))
             if (slot > self.me.slot or self.me.epoch > FIRST_EPOCH)
             and self._may_have(slot, purpose)
         }

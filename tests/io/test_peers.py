@@ -11,7 +11,9 @@ import msgspec
 import pytest
 
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
+from fusee.io.lines import Lines
 from fusee.io.peers import Peers
+from fusee.io.wakeup import wake_loop
 from fusee.vr.messages import Batches, ExitView
 from fusee.vr.table import GUESTS_FROM, Table
 from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
@@ -342,3 +344,15 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
 
         writer.close()
         assert not c.came
+
+
+@in_loop
+async def test_a_learner_asks_for_no_line_until_it_is_a_member():
+    me, wake = replica("a", life=1), wake_loop(asyncio.get_running_loop())
+    async with group(me, lines=Lines(me.group_id, wake, wake)) as ((a,), _):
+        a.peers.meet(Table(1, members()), ())
+        assert {purpose for _, purpose, *_ in a.peers._calls} == {Purpose.PROTOCOL}
+
+        a.peers.meet(Table(2, members(a=1)), ())
+        assert {purpose for _, purpose, *_ in a.peers._calls} == set(Purpose)
+        a.peers.call({})
