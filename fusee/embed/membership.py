@@ -89,8 +89,7 @@ async def assemble_member(
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
         store = ReplicaStore(StoreFiles(path), superblock, wake)
         thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)
-        store.on_ruined = thread.lack_store
-        await open_node(thread, me, cluster)
+        await open_node(thread, store, me, cluster)
         assembly = take_seat(thread, space, clock, store, cluster.me)
     except BaseException as error:
         _end(thread, directory)
@@ -105,11 +104,12 @@ async def assemble_member(
     return assembly
 
 
-async def open_node(thread: NodeThread, me: Self, cluster: Cluster) -> None:
+async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: Cluster) -> None:
     """Let the node read its log, listen, and call the other members."""
     assert me.own is not None, "who is to have no slot is refused before"
     own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
     addresses = {one.slot: split_address(one.address) for one in me.members if one.slot != me.slot}
+    store.on_ruined = thread.lack_store
     await thread.open(*(cluster.listen or own))
     thread.call(addresses)
 

@@ -152,8 +152,7 @@ class ReplicaProcess(Process):
         node = self.node = SimNode(
             self, me, open_log, surroundings, wake, shelf=store.shelf, loop=loop
         )
-        store.on_ruined = node.lack_store
-        await open_node(node, me, cluster)
+        await open_node(node, store, me, cluster)
         mark_bytes = world.settings.sizes.kept_bytes // 2
         return take_seat(node, space, clock, store, cluster.me, mark_bytes)
 
