@@ -17,15 +17,18 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.vr.tail import LogTail
 
+READERS_MAX = 3
+"""The engine that folds, who feeds its store, and a store that is behind its queue."""
+
 
 class DecidedBatches:
     """Up to 1,024 batches and 16 MiB, though always the last one."""
 
-    __slots__ = ("_by_op", "_bytes", "_first_op", "loaded")
+    __slots__ = ("_by_op", "_bytes", "_first_op", "_loaded")
 
     def __init__(self) -> None:
-        self.loaded: Sequence[Batch] = ()
-        """What the disk has given for the last question; replaced as a whole."""
+        self._loaded: Sequence[dict[int, Batch]] = ()
+        """What the disk has given, a piece for each reader, newest first; replaced as a whole."""
         self._by_op: dict[int, Batch] = {}
         self._first_op = 0
         self._bytes = 0
@@ -51,15 +54,22 @@ class DecidedBatches:
             self._bytes -= len(oldest.data) if oldest is not None else 0
             self._first_op += 1
 
+    def keep_loaded(self, batches: Sequence[Batch]) -> None:
+        """Keep what the disk has given, in place of the piece that it continues.
+
+        A store comes for its piece 50 ms later; an engine that catches up loads many meanwhile.
+        """
+        others = [piece for piece in self._loaded if batches[0].op - 1 not in piece]
+        newest: dict[int, Batch] = {batch.op: batch for batch in batches}
+        self._loaded = [newest, *others][:READERS_MAX]
+
     def read(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
         """Return batches from one op on, without a gap; none where the first is not here."""
         found: list[Batch] = []
-        loaded = self.loaded
-        loaded_op = loaded[0].op if loaded else 0
         for op in range(from_op, until_op + 1):
             batch = self._by_op.get(op)
-            if batch is None and 0 < loaded_op <= op < loaded_op + len(loaded):
-                batch = loaded[op - loaded_op]
+            if batch is None:
+                batch = next((piece[op] for piece in self._loaded if op in piece), None)
             if batch is None:
                 break
             bytes_max -= len(batch.data)

@@ -326,7 +326,7 @@ class GroupNode:
         found = self._storage.batches(from_op, self._next.decided_op, LOAD_BYTES_MAX)
         self._wanted = None if found else from_op
         if found:
-            self.decided.loaded = found
+            self.decided.keep_loaded(found)
             self._next = replace(self._next, loads=self._next.loads + 1)
         return Ready() if found else self._scrubbing.look_at(from_op, now_ns)
 
