@@ -81,3 +81,10 @@ def test_a_query_may_say_in_which_order_they_go(fusee, shop_dir):
 def test_a_command_that_names_nothing_or_too_much_is_wrong_usage(fusee, shop_dir):
     for words in ([], ["a", "--query", "run = 1"], ["a", "b", "--run", "1"]):
         assert fusee("runs", "delete", *words, "--dir", shop_dir).exit_code == 2
+
+
+def test_a_query_from_a_variable_that_is_not_set_deletes_nothing(fusee, shop_dir):
+    with live(shop_dir):
+        done = fusee("runs", "delete", "--query", " ", "--yes", "--dir", shop_dir)
+
+    assert (done.exit_code, done.stdout) == (2, "")
