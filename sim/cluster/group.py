@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from fusee.embed.programs import Registry
 from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.timers import early_timers
-from fusee.testing.plan import Peace
 from fusee.testing.seeds import stream
 from fusee.testing.world import EVENTS_MAX, Settings
 from sim.cluster.machine import Machine
@@ -17,9 +16,8 @@ from sim.cluster.witness import Witness
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from fusee.testing.plan import FaultPlan
     from sim.cluster.process import ReplicaProcess
 
 
@@ -31,12 +29,11 @@ class WholeGroup:
         seed: int,
         settings: Sequence[Settings],
         *,
-        make_plan: Callable[[int], FaultPlan] = lambda slot: Peace(),
         delay_us: int = 100,
         stall: float = 0.0,
         events_max: int = EVENTS_MAX,
     ) -> None:
-        """`settings` are those of each machine; `make_plan` is given its slot."""
+        """`settings` are those of each machine."""
         self.ledger = GroupLedger()
         self.witness = Witness(self.ledger, stream(seed, "witness"))
         self.service = GroupService(self.ledger, lambda: False)
@@ -49,7 +46,6 @@ class WholeGroup:
                 len(settings),
                 self.witness,
                 make_registry=lambda: registry,
-                plan=make_plan(slot),
                 settings=furnished,
                 events_max=events_max,
                 beside=self.machines[0] if self.machines else None,
@@ -79,6 +75,10 @@ class WholeGroup:
         if primary is None or primary.engine.life.core.table.open_count:
             return False
         return self.witness.has_converged()
+
+    def is_stored(self) -> bool:
+        """Whether their run stores do, too."""
+        return self.is_over() and self.witness.are_stores_level()
 
     def check(self) -> None:
         """Look at everything once more, at the end. What is wrong is in the ledger."""

@@ -11,9 +11,10 @@ from fusee.log.segment import DATA_START
 from fusee.testing.device import SimDevice
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import number
-from fusee.testing.store_disk import StoreDisks
 from fusee.testing.world import World
 from sim.cluster.process import ReplicaProcess
+from sim.cluster.stores import MortalStores
+from sim.full.witness import LATE_BATCHES
 from sim.protocol.disk import GROUP
 from sim.protocol.logged_disk import member_table
 
@@ -41,13 +42,18 @@ class Machine(World):
         self.witness = witness
         self.hears_of_death = 0.7
         """How often the others hear at once that a process is gone."""
-        self.crashes = 0
+        self.crashes = self.late_crashes = 0
         self.is_away = False
         """Whether nobody starts its replica for now."""
         self.kept_batches = 1024
         """How many decided batches its node has in memory for others."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
+        self.stores = MortalStores(self)
+        self.store_fail = 0.0
+        """How often the disk fails under a transaction of the run store."""
+        self.was_store_hurt = False
+        """Whether its disk has ever lost a run store, or failed under one."""
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
         new = new_member(Founded(GROUP), self.members, slot)
@@ -75,6 +81,11 @@ class Machine(World):
         """Whether its replica takes calls."""
         return self.process is not None and self.process.is_open
 
+    def point(self, name: str) -> None:
+        """Let its process pass a point, if there is one."""
+        if self.process is not None:
+            self.process.point(name)
+
     def crossing_us(self) -> int:
         """Draw how long it takes one thread to hear another: mostly no time, sometimes a while."""
         random = self.random
@@ -87,7 +98,7 @@ class Machine(World):
         """
         random = self.random
         if self.lives > 1 and random.random() < self.rot * STORE_LOST:
-            self.stores = StoreDisks()
+            self.stores, self.was_store_hurt = MortalStores(self), True
             self.marks.hit("fault:store-lost")
         files = self.disk.names
         sound = [name for name in self.written if name in files and not files[name].damaged]
@@ -102,7 +113,9 @@ class Machine(World):
 
     def leave_network(self) -> None:
         """The process is gone, and not in order."""
-        self.crashes += 1
+        if not self._is_shut:  # Nobody recovers from the end of the world.
+            self.crashes += 1
+            self.late_crashes += len(self.witness.decided) >= LATE_BATCHES
         self.network.die(self.slot, is_heard=self.random.random() < self.hears_of_death)
 
     def end(self) -> None:

@@ -7,6 +7,7 @@ Everything is the product's: `Engine`, `Seat`, `NodeThread`, `GroupNode`, `Group
 from __future__ import annotations
 
 import asyncio
+import sqlite3
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,7 @@ from fusee.io.log_files import read_superblock
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
 from fusee.testing.process import Process
+from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.loops import NodeLoop, ThreadLoop
 
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.embed.assembly import Wake
     from fusee.engine.commitlog import Following
+    from fusee.log.superblock import Checkpoint
     from fusee.node.news import News
     from fusee.node.store_line import Shelf
     from fusee.testing.host_loop import HostLoop
@@ -41,6 +44,7 @@ if TYPE_CHECKING:
     from sim.cluster.machine import Machine
 
 TURNS_TO_END_MAX = 1_000
+WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
 
 
 class SimNode(NodeThread):
@@ -73,6 +77,16 @@ class SimNode(NodeThread):
             self._loop.turn_now()
         raise AssertionError("the node does not end")
 
+    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
+        """Show the witness a checkpoint before the group sees it."""
+        self._process.world.witness.on_checkpoint(self._process, checkpoint)
+        super().made(store_op, checkpoint)
+
+    def lack_store(self, store_op: int) -> None:
+        """Tell the witness, too, that a store is given up."""
+        self._process.world.witness.on_ruined(self._process)
+        super().lack_store(store_op)
+
     def _publish(self, news: News) -> None:
         self._process.world.witness.on_news(self._process, news)
         super()._publish(news)
@@ -88,15 +102,53 @@ class ReplicaProcess(Process):
         self.node_loop: NodeLoop | None = None
         self.is_store_hanging = False
         """Whether transactions of its run store neither end nor fail."""
+        self.is_store_full = False
+        self._thread = ""
+        """Which of the threads beside the loops is at work."""
         super().__init__(*args)
 
     def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
         if name == "fusee-store" and self.is_store_hanging:
+            self.world.marks.hit("store:hanging")
             work = partial(self._run_later, work, name)
-        return super()._run_aside(work, name)
+        return super()._run_aside(partial(self._work_as, work, name), name)
+
+    def _work_as(self, work: Callable[[], None], name: str) -> None:
+        self._thread = name
+        try:
+            work()
+        finally:
+            self._thread = ""
 
     def _run_later(self, work: Callable[[], None], name: str) -> None:
         self._run_aside(work, name)
+
+    def on_store_write(self, *, is_saved: bool) -> None:
+        """A run store is about to commit, or has flushed: the process may die, the disk fail."""
+        if self._thread == "fusee-checkpoints":
+            self.point("building")
+            return
+        self.point("saved" if is_saved else "applied")
+        if is_saved or self._thread != "fusee-store":
+            return
+        world = self.world
+        if self.is_store_full:
+            world.marks.hit("fault:store-full")
+            raise _failure(sqlite3.SQLITE_FULL)
+        if world.store_fail and world.random.random() < world.store_fail:
+            world.marks.hit("fault:store-error")
+            world.was_store_hurt = True
+            raise _failure(sqlite3.SQLITE_IOERR)
+
+    def mend_store(self) -> None:
+        """Let transactions succeed again."""
+        self.is_store_full = self.is_store_hanging = False
+
+    def point(self, name: str) -> None:
+        """Pass a named point; the writes that put another store in force are one more."""
+        super().point(name)
+        if name in WRITE_POINTS and self.is_open and in_hand(self.node.node.replica.state):
+            super().point("flipping")
 
     def _make_loop(self) -> HostLoop:
         world = self.world
@@ -193,6 +245,12 @@ class ReplicaProcess(Process):
         if self.node_loop is not None:
             with self.world.unwinding():
                 self.node_loop.discard()
+
+
+def _failure(code: int) -> sqlite3.Error:
+    error = sqlite3.OperationalError("the disk takes nothing")
+    error.sqlite_errorcode = code
+    return error
 
 
 def _nothing() -> None:

@@ -28,6 +28,9 @@ class Turmoil:
     async def rage(self) -> None:
         """Let one thing go wrong after another."""
         kinds, random = self._weather.turmoil, self._random
+        self._is_over = self._network.is_sound = False
+        sick = self._machines[self._weather.sick]
+        sick.rot, sick.store_fail = self._weather.rot, self._weather.store_fail
         while kinds:
             await self._machines[0].sleep(random.expovariate(1 / self._weather.every_s))
             if self._is_over:
@@ -44,7 +47,9 @@ class Turmoil:
         self._network.is_sound = True
         for machine in self._machines:
             machine.heal()
-            machine.rot = 0.0
+            machine.rot = machine.store_fail = 0.0
+            if machine.process is not None:
+                machine.process.mend_store()
 
     # ------------------------------------------------------------ whom
 
@@ -128,6 +133,16 @@ class Turmoil:
         time_us = int(random.expovariate(1 / random.choice([20_000, 300_000])))
         has_app, has_node = random.choice([(True, True), (True, False), (False, True)])
         process.pause(time_us, app=has_app, node=has_node)
+        return True
+
+    def _store(self) -> bool:
+        """Let the disk under a run store hang or be full for a while."""
+        process, random = self._one(), self._random
+        if process is None:
+            return False
+        process.is_store_full = random.random() < 0.5
+        process.is_store_hanging = not process.is_store_full
+        self._network.after(random.choice([400_000, 2_000_000]), process.mend_store)
         return True
 
     def _handover(self) -> bool:

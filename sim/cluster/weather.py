@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world import Settings
+from sim.cluster.stores import STORE_POINTS
 
 if TYPE_CHECKING:
     from random import Random
@@ -15,12 +16,12 @@ if TYPE_CHECKING:
 FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
-    "handover", "kill", "pause", "reset", "rot", "slow", "stall",
+    "handover", "kill", "pause", "reset", "rot", "slow", "stall", "store",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
     "clock", "close", "crash-all", "cut", "cut-one-way", "evict", "handover", "kill", "pause",
-    "reset",
+    "reset", "store",
 )  # fmt: skip
 """Those that come at their own time, and not at a point that a process passes."""
 
@@ -39,8 +40,10 @@ class Weather:
     """The one machine whose disk is not sound: of each batch one copy is damaged at most."""
     rot: float
     """How often that disk has lost something when a process comes back."""
+    store_fail: float
+    """How often it fails under a transaction of the run store, which then comes from the others."""
     away_s: float | None
-    """When that machine goes off, to come back long after the faults: a quorum must do."""
+    """When that machine goes off, until all work is done: a quorum must do."""
     delay_us: int
     stall: float
     """How often a packet is lost, and comes again much later."""
@@ -72,6 +75,9 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         for point, share in points
         if (not is_swarm or random.random() < 0.6) and has_crashes
     }
+    if "crash" not in without:  # Also where nobody dies elsewhere: there checkpoints get far.
+        chances |= {point: odds for point, odds in STORE_POINTS.items() if random.random() < 0.6}
+    forgetful = random.choice([0.5, 1.0])  # One log that keeps all spares the others a checkpoint.
     sick = random.randrange(members)
     has_big = random.random() < 0.1
     has_garbage, has_rot, is_slow = family("garbage"), family("rot"), family("slow")
@@ -82,24 +88,26 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         flush_fail=random.choice([0.001, 0.004]) if family("flush-fail") else 0.0,
         sick=sick,
         rot=random.choice([0.2, 0.6]) if has_rot else 0.0,
+        store_fail=random.choice([0.2, 0.6]) if family("store") else 0.0,
         away_s=random.choice([None, None, 0.5, FAULTS_S]),
         delay_us=random.choice([50, 300, 2_000]),
         stall=random.choice([0.001, 0.01]) if family("stall") else 0.0,
         kept_batches=random.choice([0, 8, 1024]),
         has_big=has_big,
         settings=tuple(
-            _settings(random, is_slow, has_big, has_garbage and slot == sick)
+            _settings(random, is_slow, has_big, has_garbage and slot == sick, forgetful)
             for slot in range(members)
         ),
     )
 
 
-def _settings(random: Random, is_slow: bool, has_big: bool, has_garbage: bool) -> Settings:
+def _settings(
+    random: Random, is_slow: bool, has_big: bool, has_garbage: bool, forgetful: float
+) -> Settings:
+    kept_bytes = (random.choice([8, 32]) if random.random() < forgetful else 1 << 20) * KIB
     # The largest batch must fit a segment, as with the real sizes it does by far.
     return Settings(
-        sizes=SegmentSizes(
-            128 * KIB, 8192 * KIB if has_big else 128 * KIB, random.choice([32, 1 << 20]) * KIB
-        ),
+        sizes=SegmentSizes(128 * KIB, 8192 * KIB if has_big else 128 * KIB, kept_bytes),
         flush_ns=random.choice([60_000, 150_000, *([500_000, 3_000_000] * is_slow)]),
         is_buffered=random.random() < 0.3,
         garbage=0.5 if has_garbage else 0.0,

@@ -11,12 +11,14 @@ from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
+from sim.cluster.folded import Folded
 
 if TYPE_CHECKING:
     from random import Random
 
     from fusee.engine.commitlog import Role
     from fusee.log.batch import Batch
+    from fusee.log.superblock import Checkpoint
     from fusee.node.news import News
     from fusee.testing.checkers.compared import Compared
     from fusee.testing.process import Process
@@ -35,6 +37,7 @@ class Witness(Watcher):
         self.decided: list[Batch] = []
         """Every batch that a replica has ever known to be decided, by op from 1."""
         self.machines: list[Machine] = []
+        self._folded = Folded(self.decided)
         self._ledger = ledger
         self._random = random
         self._known_op: dict[ReplicaProcess, int] = {}
@@ -88,6 +91,38 @@ class Witness(Watcher):
             if held is not None and held.hash == entry.hash and held.batch is not None:
                 return held.batch
         return None
+
+    # ------------------------------------------------------------ run stores
+
+    def on_checkpoint(self, process: ReplicaProcess, checkpoint: Checkpoint) -> None:
+        """A store has come to a mark."""
+        world = process.world
+        world.marks.hit("check:checkpoint")
+        if not self._folded.has_checkpoint(checkpoint):
+            self._ledger.blame(
+                f"checkpoint {checkpoint.op} of replica {world.slot} is not what the log says (C-1)"
+            )
+
+    def on_ruined(self, process: ReplicaProcess) -> None:
+        """A replica wants another store, which would hide what it has done to its own."""
+        world = process.world
+        world.marks.hit("store:given-up")
+        if process.is_alive and not world.was_store_hurt:
+            self._ledger.blame(f"replica {world.slot} gives up a run store that nothing has hurt")
+
+    def are_stores_level(self) -> bool:
+        """Whether the engines, which have converged, have sound stores with all that is decided."""
+        return all(
+            process.engine.life.core.table.index.applied_op == len(self.decided)
+            and not process.engine.life.assembly.store.is_going()
+            for machine in self.machines
+            if (process := machine.process) is not None
+        )
+
+    def _check_store(self, process: ReplicaProcess, store_op: int) -> None:
+        world = process.world
+        if not self._folded.has_store(world.stores.place(store_op).connect()):
+            self._ledger.blame(f"the run store of replica {world.slot} is not what the log says")
 
     # ------------------------------------------------------------ engines
 
@@ -174,6 +209,7 @@ class Witness(Watcher):
             assert process is not None
             self._blame(process, self.compared(process), "at the end")
             log: Any = process.node._log.storage
+            self._check_store(process, log.superblock.store_op)
             if log.superblock.base.op:
                 process.world.marks.hit("log:let-go")
             if log.superblock.store_op:

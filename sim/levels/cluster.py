@@ -20,6 +20,7 @@ from fusee.testing.plan import POINTS, RandomPlan
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
+from sim.cluster.stores import STORE_POINTS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
 from sim.full.happened import HAPPENINGS, happened
@@ -40,19 +41,23 @@ __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "cluster"
 MEMBERS: Final = 3
-WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50}
+WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_crashes": 2}
 MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
-    *(f"death:{point}" for point in POINTS),
+    *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
     *HAPPENINGS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
+    "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
 EVENTS_MAX: Final = 1_000_000
 POLL_S: Final = 0.1
 CALLS: Final = 50
+RETURN_CALLS: Final = 12
+RETURN_S: Final = 2.0
+"""So long things go wrong again when a machine is back: that is when checkpoints travel."""
 LONG_MS: Final = 1_500
 """How long the longest sleeps take: heartbeats go on meanwhile, and cost real time."""
 TRACEBACK_LINES: Final = 30
@@ -113,21 +118,14 @@ class Seed:
         self.seed = seed
         self.options = options
         weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
-
-        def make_plan(slot: int) -> RandomPlan:
-            random = stream(seed, f"plan {slot}")
-            return RandomPlan(random, weather.chances, weather.flush_fail, deaths_max=8)
-
         group = self.group = WholeGroup(
             seed,
             weather.settings,
-            make_plan=make_plan,
             delay_us=weather.delay_us,
             stall=weather.stall,
             events_max=options.events_max,
         )
         self.world = group.world
-        group.machines[weather.sick].rot = weather.rot
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group.machines, group.network)
@@ -152,29 +150,36 @@ class Seed:
         ]
 
     async def story(self) -> None:
-        """Phase one: clients at work under faults. Phase two: peace, and everything ends."""
-        work = [asyncio.ensure_future(c.work(CALLS // len(self.clients))) for c in self.clients]
-        raging = asyncio.ensure_future(self.turmoil.rage())
+        """Faults, then peace in which everything ends; once more if a machine has stayed away."""
         sick, away_s = self.group.machines[self.weather.sick], self.weather.away_s
         if away_s is not None:
-            await self.world.sleep(away_s)
-            sick.leave()
-        await self.world.sleep(FAULTS_S - (away_s or 0.0))
+            self.world.scheduler.after(round(away_s * 1e6), sick.leave)
+        await self._storm("first", CALLS, FAULTS_S)
+        if away_s is not None:
+            self.world.marks.hit("end:without-one")
+            sick.begin()
+            await self._storm("second", RETURN_CALLS, RETURN_S)
+
+    async def _storm(self, name: str, calls: int, time_s: float) -> None:
+        weather = self.weather
+        for machine in self.group.machines:
+            random = stream(self.seed, f"{name} plan {machine.slot}")
+            machine.plan = RandomPlan(random, weather.chances, weather.flush_fail, deaths_max=8)
+        self.callers.is_peace = False
+        work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
+        raging = asyncio.ensure_future(self.turmoil.rage())
+        await self.world.sleep(time_s)
         self.turmoil.end()
         self.callers.is_peace = True
         self.world.trace.add(self.world.now_us, "peace")
         await raging
-        if away_s is not None:
-            await self._come_to_the_end(work)
-            self.world.marks.hit("end:without-one")
-            sick.begin()
         await self._come_to_the_end(work)
 
     async def _come_to_the_end(self, work: list[asyncio.Task[None]]) -> None:
         for client in work:
             await client
         waited_s = 0.0
-        while not self.group.is_over():
+        while not self.group.is_stored():
             if waited_s > HEALED_S:
                 raise Stuck(f"{HEALED_S:g} s after the last fault there is more to do")
             await self.world.sleep(POLL_S)
@@ -219,6 +224,7 @@ class Seed:
         counters |= {
             "lives": sum(machine.lives for machine in group.machines),
             "crashes": sum(machine.crashes for machine in group.machines),
+            "late_crashes": sum(machine.late_crashes for machine in group.machines),
             "recoveries": sum(machine.recoveries for machine in group.machines),
             "workflows": len(ledger.facts.started),
             "steps": len(ledger.facts.completed),

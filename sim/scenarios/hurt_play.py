@@ -12,7 +12,8 @@ from fusee.base.limits import KIB, UNIT_SIZE
 from fusee.log.batch import BatchKind
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.testing.world import Settings
-from sim.scenarios.cluster_play import ClusterPlay
+from sim.scenarios import ScenarioFailed
+from sim.scenarios.cluster_play import STEP_S, STEPS_MAX, ClusterPlay
 
 if TYPE_CHECKING:
     from fusee.io.group_log import GroupLog
@@ -41,6 +42,24 @@ class HurtPlay(ClusterPlay):
             await self.start(primary.world, f"{self._runs}", [["effect", 0]])
             await self.result(primary.world, f"{self._runs}")
             await self.sleep(0.05)
+
+    async def level(self) -> None:
+        """Wait until every replica has a sound store with all that is decided."""
+        for _ in range(STEPS_MAX):
+            if self.group.is_stored():
+                return
+            await self.sleep(STEP_S)
+        raise ScenarioFailed(f"not all stores catch up: {self.group.describe()}")
+
+    async def fail_store(self, machine: Machine) -> None:
+        """Let the next transaction of a store that was never hurt fail, which ruins it."""
+        primary = await self.lead()
+        machine.store_fail = 1.0
+        await self.work(primary)
+        while not machine.was_store_hurt:
+            await self.sleep(STEP_S)
+        machine.store_fail = 0.0
+        await self.sleep(STEP_S)
 
     async def hurt(self, primary: ReplicaProcess) -> Machine:
         """Switch a backup off at a mark that its store has not made, and damage a batch before it.

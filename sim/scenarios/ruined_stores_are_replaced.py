@@ -44,6 +44,7 @@ def _ruin(hurt: Machine, damage: str) -> int:
     """Let a replica come back without its store, or with a damaged one; return which it was."""
     store_op = _log(hurt).superblock.store_op
     hurt.leave()
+    hurt.was_store_hurt = True
     if damage == "gone":
         hurt.stores.remove(store_op)
     elif damage == "known":

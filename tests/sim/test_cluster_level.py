@@ -30,6 +30,12 @@ def test_seeds_of_whole_groups_are_clean_and_do_some_work():
     assert sum(outcome.counters["reigns"] for outcome in outcomes) > 2 * len(outcomes)
 
 
+def test_a_seed_without_faults_counts_no_crash():
+    options = cluster.Options(without=frozenset(cluster.FAMILIES), events_max=200)
+
+    assert cluster.run_seed(0, options).counters["crashes"] == 0
+
+
 @pytest.mark.real
 def test_a_seed_leaves_the_same_trace_whatever_strings_hash_to():
     def traces(hash_seed: str) -> bytes:

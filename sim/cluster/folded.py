@@ -1,0 +1,51 @@
+"""A run store is what the decided log makes of an empty one, however it came to be (RS-4).
+
+Replicas compare their stores themselves, and replace the odd one (C-18). So a mistake in one of
+them would heal, and one in all of them pass, unless somebody outside folds the log once more.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from fusee.engine.fold import StoreState
+from fusee.store.export import checkpoint_at, read_chunks
+from fusee.store.opening import create_database, read_state
+from fusee.store.places import MemoryPlace
+from sim.protocol.disk import GROUP
+
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Sequence
+
+    from fusee.log.batch import Batch
+    from fusee.log.superblock import Checkpoint
+
+
+class Folded:
+    """Stores that were built in one transaction, by their last op."""
+
+    def __init__(self, decided: Sequence[Batch]) -> None:
+        """`decided` grows."""
+        self._decided = decided
+        self._known: dict[int, tuple[Checkpoint, object]] = {}
+
+    def has_checkpoint(self, checkpoint: Checkpoint) -> bool:
+        """Tell whether the log leads to a checkpoint."""
+        return checkpoint == self._at(checkpoint.op)[0]
+
+    def has_store(self, connection: sqlite3.Connection) -> bool:
+        """Tell whether it leads to all rows of a store."""
+        return _rows(connection) == self._at(read_state(connection).applied_op)[1]
+
+    def _at(self, op: int) -> tuple[Checkpoint, object]:
+        if op not in self._known:
+            with closing(create_database(MemoryPlace().connect(), StoreState(GROUP))) as database:
+                database.apply(self._decided[:op])
+                self._known[op] = checkpoint_at(database.state), _rows(database.connection)
+        return self._known[op]
+
+
+def _rows(connection: sqlite3.Connection) -> object:
+    return list(read_chunks(connection)), connection.execute("SELECT * FROM attributes").fetchall()
