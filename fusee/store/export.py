@@ -127,9 +127,8 @@ class Builder:
         if chunk.state is not None:
             self._database = create_database(self._place.connect(), chunk.state)
             # Nobody misses a half-made store, so it is written once, and flushed at its end.
-            self._database.connection.executescript(
-                "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF"
-            )
+            self._database.connection.execute("PRAGMA journal_mode = OFF")
+            self._database.connection.execute("PRAGMA synchronous = OFF")
         assert self._database is not None
         connection = self._database.connection
         changes = [self._run(*run) for run in chunk.runs]

@@ -1,0 +1,6 @@
+DESCRIPTION = "A store tells its group of a checkpoint that it has not flushed (RS-5)."
+MODULE = "fusee.store.keeper"
+FRAGMENT = "        is_savepoint = is_savepoint or is_mark\n"
+INSTEAD = ""
+LEVEL = "cluster"
+SCENARIO = "checkpoints_outlive_a_power_cut"
