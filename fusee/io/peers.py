@@ -169,14 +169,16 @@ class Peers:
         moved: list[tuple[int, int]] = []
         known = {row.incarnation for row in (*table.members, *guests)}
         for connection in list(self._all):
+            connection.session.me = self.me
             before = connection.session.peer
             if before is None:
-                connection.session.me = self.me
                 continue
             slot = before.slot % GUESTS_FROM
             number = number_of(self.me, slot, before.incarnation, before.purpose)
             is_stranger = before.incarnation not in known and before.epoch <= table.epoch
-            if is_stranger or not self._may_have(number, before.purpose):
+            heard_as = number if before.purpose is Purpose.PROTOCOL else slot
+            is_certified = connection.session.may_be(heard_as)
+            if is_stranger or not (is_certified and self._may_have(number, before.purpose)):
                 connection.abort()
                 if before.purpose is Purpose.PROTOCOL:
                     moved.append((before.slot, -1))

@@ -198,7 +198,7 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
         )
     guest = next((one for one in me.guests if one.incarnation == hello.incarnation), None)
     number = guest.slot if guest is not None else hello.slot
-    refused = _refused_member(me, number, hello.incarnation, hello.epoch, names)
+    refused = _refused_member(me, number, hello, hello.purpose, names)
     if refused is not None:
         return refused
     return Welcome(PEER_FORMAT, me.group_id, me.slot, me.incarnation, me.epoch, me.version)
@@ -215,7 +215,11 @@ def answer_admin(
 
 
 def check_welcome(
-    me: Self, wanted: int, welcome: Welcome, names: AbstractSet[str] | None
+    me: Self,
+    wanted: int,
+    welcome: Welcome,
+    names: AbstractSet[str] | None,
+    purpose: Purpose = Purpose.PROTOCOL,
 ) -> Refused | None:
     """Return why a listener is not believed, None if it is the member that was wanted."""
     if welcome.format != PEER_FORMAT or welcome.group_id != me.group_id:
@@ -225,7 +229,15 @@ def check_welcome(
             Refusal.OTHER_REPLICA,
             f"the address of {_label(me, wanted)} leads to {_label(me, welcome.slot)}",
         )
-    return _refused_member(me, wanted, welcome.incarnation, welcome.epoch, names)
+    return _refused_member(me, wanted, welcome, purpose, names)
+
+
+def check_certificate(me: Self, number: int, names: AbstractSet[str] | None) -> Refused | None:
+    """Return why a certificate does not serve for who is heard under a number, None if it does."""
+    if names is None:
+        return None
+    member = _member(me, number)
+    return _refused_certificate(me.cluster, member.name if member is not None else "", names)
 
 
 def _refused_group(me: Self, hello: Hello) -> Refused | None:
@@ -255,12 +267,13 @@ def _refused_format(me: Self, who: str, theirs: int, ours: int) -> Refused:
 
 
 def _refused_member(
-    me: Self, slot: int, incarnation: bytes, epoch: int, names: AbstractSet[str] | None
+    me: Self, slot: int, said: Hello | Welcome, purpose: Purpose, names: AbstractSet[str] | None
 ) -> Refused | None:
     """The other is to be the member that the own table has in its slot (L-1, L-2)."""
     # Who knows a later table may be anybody of this cluster (M-5): this replica is to learn of
-    # that table, and until then messages of another epoch do not count.
-    is_later = epoch > me.epoch
+    # that table, and until then messages of another epoch do not count. But anybody can say so:
+    # who is to be heard as a member shows that member's certificate all the same.
+    is_later, incarnation = said.epoch > me.epoch, said.incarnation
     member = _member(me, slot)
     if member is None and not is_later:
         return Refused(
@@ -275,8 +288,7 @@ def _refused_member(
             " its directory does not come back under its old identity: run"
             " `fusee cluster replace`",
         )
-    name = "" if is_later or member is None else member.name
-    return _refused_certificate(me.cluster, name, names) if names is not None else None
+    return check_certificate(me, number_of(me, said.slot, incarnation, purpose), names)
 
 
 def _refused_certificate(cluster: str, replica: str, names: AbstractSet[str]) -> Refused | None:

@@ -40,6 +40,7 @@ from fusee.wire.hello import (
     Welcome,
     answer,
     answer_admin,
+    check_certificate,
     check_welcome,
     hello_of,
     number_of,
@@ -88,7 +89,7 @@ class Session:
         self.visitor: AdminHello | None = None
         self.ended: Ended | None = None
         self.me = me
-        """By this a hello is judged: who goes by another table before it comes says so here."""
+        """By this the other is judged: who goes by another table later says so here."""
         self._names = names
         self._wants = wants
         self._purpose = purpose
@@ -101,6 +102,10 @@ class Session:
     def is_over(self) -> bool:
         """Whether to hang up, once the output is sent."""
         return self.ended is not None
+
+    def may_be(self, number: int) -> bool:
+        """Whether the other's certificate serves for a number, by the table of now."""
+        return check_certificate(self.me, number, self._names) is None
 
     def take_output(self) -> bytes:
         """Return what is to be sent now, and forget it."""
@@ -180,7 +185,7 @@ class Session:
         if isinstance(said, Refused):
             self.ended = Ended(said.reason, said.text, is_refusal_of_theirs=True)
             return
-        refused = check_welcome(self.me, wants, said, self._names)
+        refused = check_welcome(self.me, wants, said, self._names, self._purpose)
         if refused is not None:
             self.ended = Ended(refused.reason, refused.text)
         else:

@@ -20,9 +20,10 @@ from fusee.base.limits import HANDSHAKES_MAX
 from fusee.io.dev_certificates import Authority
 from fusee.io.renewal import LATER_S
 from fusee.io.tls import Tls, TlsFiles, TlsRefused
+from fusee.vr.table import Table
 from tests.io.test_peers import Replica, group, view
 from tests.support.aio import in_loop, in_loop_ahead, until
-from tests.wire.groups import replica
+from tests.wire.groups import members, replica
 
 DAY_S = 86_400
 
@@ -260,6 +261,18 @@ async def test_nobody_gets_in_without_the_right_certificate(tmp_path_factory, st
         assert b.came == [2]
         assert c.came == [1]
         assert not a.came
+
+
+@pytest.mark.parametrize(("shown", "connected"), [("a", {0}), ("bastion", set[int]())])
+@in_loop
+async def test_a_stranger_becomes_a_member_only_with_its_certificate(
+    authority, tmp_path, shown, connected
+):
+    own = {"a": Tls(authority.issue(tmp_path, shown)), "c": Tls(authority.issue(tmp_path, "c"))}
+    async with group(replica("a", epoch=2, life=1, a=1), replica("c"), tls=own) as ((_, c), _):
+        await until(lambda: bool(c.peers.connected))
+        c.peers.meet(Table(2, members(a=1)), ())
+        assert c.peers.connected == connected
 
 
 @pytest.mark.parametrize("kind", ["asyncio", "uvloop"])

@@ -15,6 +15,7 @@ from fusee.wire.hello import (
     check_welcome,
     hello_of,
 )
+from fusee.wire.session import Session
 from tests.wire.groups import blank, certificate, replica
 
 
@@ -98,6 +99,28 @@ def test_a_later_table_needs_a_certificate_of_the_same_cluster():
     assert isinstance(call(caller, replica("b"), names=certificate("new")), Welcome)
     refused = call(caller, replica("b"), names=certificate("new", cluster="payments"))
     assert isinstance(refused, Refused)
+
+
+@pytest.mark.parametrize(
+    ("claimed", "purpose"),
+    [
+        (replica("a", epoch=2), Purpose.PROTOCOL),
+        (replica("a", epoch=2), Purpose.CALLS),
+        (msgspec.structs.replace(replica("a", epoch=2), slot=2), Purpose.PROTOCOL),
+        (replica("a", epoch=2, life=1, a=1), Purpose.CALLS),
+    ],
+)
+@pytest.mark.parametrize("shown", ["a", "c"])
+def test_a_later_epoch_lets_nobody_pass_for_another_member(claimed, purpose, shown):
+    listener = Session(replica("b"), certificate(shown))
+    listener.receive(Session(claimed, None, wants=1, purpose=purpose).take_output())
+    caller = Session(replica("b"), certificate(shown), wants=claimed.slot, purpose=purpose)
+    called = Session(claimed, None)
+    called.receive(caller.take_output())
+    caller.receive(called.take_output())
+
+    for session in (listener, caller):
+        assert (session.peer is not None) == (shown == "a")
 
 
 def test_a_listener_that_is_another_one_is_not_believed():
