@@ -23,6 +23,7 @@ import msgspec
 from fusee.admin.asked import Asked, Heard, Trouble, Unheard
 from fusee.base.addresses import split_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
+from fusee.io.tls import is_out_of_date
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refusal, Refused
@@ -40,8 +41,6 @@ MEMBER_S = 1.0
 _ROUNDS = 3
 """All together may take as long as so many, one after the other."""
 _READ_BYTES = 64 * 1024
-_OUT_OF_DATE = (9, 10)
-"""X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 _encode_hello = msgspec.msgpack.Encoder().encode
 _decode_welcome: Callable[[Body], AdminWelcome | Refused] = body_decoder(AdminWelcome | Refused)
 
@@ -218,11 +217,7 @@ def _told(error: OSError, address: str, tls: Tls | None) -> tuple[Trouble, str]:
     """Say what an error of a connection means for whoever looks after the replica."""
     match error:
         case ssl.SSLCertVerificationError():
-            what = (
-                "that is out of date"
-                if error.verify_code in _OUT_OF_DATE
-                else "of another authority"
-            )
+            what = "that is out of date" if is_out_of_date(error) else "of another authority"
             text = f"{address} shows a certificate {what}: {error.verify_message}"
             return Trouble.NOT_AUTHORISED, text
         case ssl.SSLError() if "ALERT" in (error.reason or ""):

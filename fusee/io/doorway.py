@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.limits import HANDSHAKES_MAX
 from fusee.io import fork
+from fusee.io.tls import reason_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -114,7 +115,7 @@ class Doorway:
                 ssl_handshake_timeout=self._handshake_s,
             )
         except (ssl.SSLError, ConnectionAbortedError) as error:  # The latter: it was too slow.
-            self._on_refused(who, "no TLS", str(error))
+            self._on_refused(who, reason_of(error), str(error))
         except OSError:
             pass  # It has left.
 

@@ -31,6 +31,7 @@ from fusee.io.doorway import Doorway
 from fusee.io.peer_connection import HELLO_S, PeerConnection
 from fusee.io.refusals import Refusals
 from fusee.io.renewal import Renewal
+from fusee.io.tls import reason_of
 from fusee.io.visits import Visit
 from fusee.vr.table import FIRST_EPOCH, GUESTS_FROM
 from fusee.wire.hello import Purpose, number_of
@@ -280,7 +281,8 @@ class Peers:
             is_tls = isinstance(error, ssl.SSLError)
             if is_tls or not isinstance(error, OSError):  # Time may not mend it.
                 connection.address = join_address(host, port)
-                self.refused.note(connection.address, "no TLS" if is_tls else "no call", str(error))
+                reason = reason_of(error) if is_tls else "no call"
+                self.refused.note(connection.address, reason, str(error))
             return None
         except asyncio.CancelledError:
             connection.given_up()

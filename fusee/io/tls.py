@@ -49,6 +49,8 @@ SOON_S = 14 * 86_400
 """A certificate that ends so soon is warned of once a day, unless it was made for less."""
 _SOON_PART = 6
 """So is one in the last part of its life of so many: who renews by himself has done it by then."""
+_OUT_OF_DATE = (9, 10)
+"""X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 
 
 class Tls:
@@ -140,6 +142,16 @@ def names_of(certificate: dict[str, Any]) -> frozenset[str]:
     """Return the DNS names of a certificate, as `getpeercert` returns it."""
     found: tuple[tuple[str, str], ...] = certificate.get("subjectAltName", ())
     return frozenset(name for kind, name in found if kind == "DNS")
+
+
+def is_out_of_date(error: Exception) -> bool:
+    """Whether a handshake has failed for the dates in the other's certificate."""
+    return isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _OUT_OF_DATE
+
+
+def reason_of(error: Exception) -> str:
+    """Return the word by which a failed handshake is counted; there is no hello to answer yet."""
+    return "expired" if is_out_of_date(error) else "no TLS"
 
 
 def _seen(files: TlsFiles) -> list[tuple[int, ...] | None]:

@@ -275,6 +275,21 @@ async def test_a_stranger_becomes_a_member_only_with_its_certificate(
         assert c.peers.connected == connected
 
 
+@pytest.mark.parametrize("who", ["a", "b"])
+@in_loop
+async def test_a_certificate_that_ends_while_it_is_used_is_refused_as_expired(
+    authority, tmp_path, who
+):
+    own = {name: Tls(authority.issue(tmp_path, name)) for name in ("a", "b")}
+    ended = Authority.at(tmp_path, "orders", days=-10 / DAY_S).issue(tmp_path / "ended", who)
+    for context in (own[who].calling, own[who]._current):
+        context.load_cert_chain(ended.certificate, ended.key)
+    async with group(replica("a"), replica("b"), tls=own, hello_s=300) as ((a, b), _):
+        other = b if who == "a" else a
+        await until(lambda: bool(other.peers.refused))
+        assert other.peers.refused.keys() == {"expired"}
+
+
 @pytest.mark.parametrize("kind", ["asyncio", "uvloop"])
 def test_members_come_in_while_strangers_never_finish_a_handshake(tmp_path, kind):
     noise = []
