@@ -39,6 +39,12 @@ class Bulk(NamedTuple):
     is_agreed: bool
 
 
+def _query(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+    if value is not None and not value.strip():  # In a script: a variable that is not set.
+        raise click.BadParameter('it is empty; for all runs write "run > 0"', ctx, param)
+    return value
+
+
 def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
     match = _RATE.fullmatch(value)
     if match is None or not float(match[1]):
@@ -49,7 +55,12 @@ def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
 def bulk_options(which: str) -> Callable[[F], F]:
     """Return the options by which a command goes to all runs of a query; `which` for people."""
     options = (
-        click.option("--query", metavar="QUERY", help=f"All {which} runs that match, and no ID."),
+        click.option(
+            "--query",
+            metavar="QUERY",
+            callback=_query,
+            help=f"All {which} runs that match, and no ID.",
+        ),
         click.option(
             "--rate",
             "pause_s",

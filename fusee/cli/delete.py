@@ -48,8 +48,6 @@ def delete(
     """
     if bool(names) is (query is not None):
         ctx.fail("expected IDs, or --query")
-    if query is not None and not query.strip():  # In a script: a variable that is not set.
-        ctx.fail('--query is empty; for all runs that have ended write "run > 0"')
     if ordinal is not None and len(names) != 1:
         ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
     target = Target(directory, timeout_s)

@@ -162,8 +162,15 @@ def test_a_signal_goes_to_all_running_runs_of_a_query_once(fusee, sizes):
 
 
 def test_a_signal_to_many_needs_an_owner_and_a_rate_that_is_one(fusee, shop_dir):
-    asked = ("runs", "signal", "--query", "", "go", "--yes", "--dir", shop_dir)
+    asked = ("runs", "signal", "--query", "run > 0", "go", "--yes", "--dir", shop_dir)
 
     assert fusee(*asked).exit_code == 4
     assert fusee(*asked, "--rate", "often").exit_code == 2
     assert fusee("runs", "signal", "order-1", "--dir", shop_dir).exit_code == 2
+
+
+def test_a_query_from_a_variable_that_is_not_set_signals_nobody(fusee, shop_dir):
+    done = fusee("runs", "signal", "--query", "", "go", "--yes", "--dir", shop_dir)
+
+    assert done.exit_code == 2
+    assert '"run > 0"' in done.stderr
