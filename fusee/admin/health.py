@@ -53,6 +53,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """As the primary, by proof that holds at this moment (GN-4)."""
     lag_ms: float | None = None
     """How old the oldest commit is that the engine has not taken in; None until it had all."""
+    refused: dict[str, int] = {}
+    """Connections that the health port has refused, by reason; only the port itself knows."""
 
 
 class Check(StrEnum):

@@ -11,11 +11,14 @@ import socket
 from threading import Thread
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.admin.health_pages import page_of, text_page
 from fusee.admin.http_head import HEAD_BYTES_MAX, HEAD_END, BadHead, read_head, write_answer
 from fusee.base.addresses import join_address
 from fusee.base.limits import HEALTH_CONNECTIONS_MAX
 from fusee.io import fork
+from fusee.io.refusals import Refusals
 from fusee.io.wakeup import wake_loop
 
 if TYPE_CHECKING:
@@ -40,6 +43,7 @@ class HealthServer:
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
         self._open = 0
+        self._refused = Refusals()
         self._thread: Thread | None = None
 
     def open(self, host: str, port: int) -> None:
@@ -85,24 +89,37 @@ class HealthServer:
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._open += 1
         try:
-            if self._open <= HEALTH_CONNECTIONS_MAX:
-                async with asyncio.timeout(PATIENCE_S):
-                    writer.write(await self._answer_to(reader))
-                    await writer.drain()
-        except (OSError, asyncio.IncompleteReadError):
-            return  # Gone, or silent for too long: there is nobody to tell.
+            if self._open > HEALTH_CONNECTIONS_MAX:
+                self._refuse(writer, "too many")
+                return
+            async with asyncio.timeout(PATIENCE_S):
+                writer.write(await self._answer_to(reader))
+                await writer.drain()
+        except BadHead as bad:
+            self._refuse(writer, "not a probe")
+            writer.write(write_answer(text_page(bad.code, str(bad))))
+        except asyncio.IncompleteReadError as error:
+            if error.partial:  # Some balancers only look whether the port is open.
+                self._refuse(writer, "cut off")
+        except TimeoutError:
+            self._refuse(writer, "too slow")
+        except OSError:
+            pass  # It has left.
         finally:
             self._open -= 1
             writer.close()
+
+    def _refuse(self, writer: asyncio.StreamWriter, reason: str) -> None:
+        who = writer.get_extra_info("peername") or ("?", 0)
+        self._refused.note(join_address(who[0], who[1]), reason, "at the health port")
 
     async def _answer_to(self, reader: asyncio.StreamReader) -> bytes:
         try:
             request = read_head(await reader.readuntil(HEAD_END))
         except asyncio.LimitOverrunError:
-            return write_answer(text_page(431, f"more than {HEAD_BYTES_MAX} bytes of headers"))
-        except BadHead as bad:
-            return write_answer(text_page(bad.code, str(bad)))
-        page = page_of(request.name, request.query, self._look())
+            raise BadHead(431, f"more than {HEAD_BYTES_MAX} bytes of headers") from None
+        vitals = replace(self._look(), refused=dict(self._refused))
+        page = page_of(request.name, request.query, vitals)
         return write_answer(page, is_head=request.is_head)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import socket
 import subprocess
 import sys
@@ -73,12 +74,26 @@ def test_what_is_no_probe_is_refused_and_the_next_one_is_answered(data, first):
         assert probe(f"127.0.0.1:{port}", "/livez")[0] == 200
 
 
-def test_who_connects_and_says_nothing_keeps_nobody_out_for_good():
+def test_what_is_refused_is_counted_and_logged_once_and_a_knock_is_not(caplog):
+    with served() as port:
+        for data in 2 * (b"\x16\r\n\r\n", b"GET /" + b"a" * HEAD_BYTES_MAX, b"GET /li", b""):
+            with socket.create_connection(("127.0.0.1", port)) as connection:
+                connection.sendall(data)
+                connection.shutdown(socket.SHUT_WR)
+                connection.recv(1)
+        page = json.loads(probe(f"127.0.0.1:{port}", "/status.json")[1])
+
+    assert page["refused"] == {"not a probe": 4, "cut off": 2}
+    assert caplog.text.count("at the health port") == 2
+
+
+def test_who_connects_and_says_nothing_keeps_nobody_out_for_good(caplog):
     with served() as port:
         silent = [
             socket.create_connection(("127.0.0.1", port)) for _ in range(HEALTH_CONNECTIONS_MAX)
         ]
         assert sent(port, b"") == b""  # One too many is hung up on.
+        assert "at the health port" in caplog.text
         for connection in silent:
             connection.close()
         while not sent(port, b"GET /livez HTTP/1.0\r\n\r\n"):
