@@ -35,8 +35,8 @@ def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
 def _rank(candidate: Candidate) -> tuple[bool, bool, int, int, int]:
     replica = candidate.replica
     lag_ops = replica.lag_ops or 0
-    is_full = "full" in replica.flags
-    return not candidate.is_eligible, is_full, lag_ops, replica.lag_ms or 0, replica.slot
+    has_burden = "full" in replica.flags or "store_stuck" in replica.flags
+    return not candidate.is_eligible, has_burden, lag_ops, replica.lag_ms or 0, replica.slot
 
 
 def _candidate(replica: ReplicaView) -> Candidate:

@@ -50,6 +50,8 @@ class ReasonCode(StrEnum):
     """It has seen run stores differ, and no quorum says yet which is right."""
     DISK_FULL = "disk_full"
     """It has no room for new work; whoever leads on such a disk refuses starts."""
+    STORE_STUCK = "store_stuck"
+    """Its run store cannot be written; whoever leads with such a one lets new work wait."""
     CLOCK_APART = "clock_apart"
     """Its wall clock says something else than those of the others."""
     NOT_INITIALISED = "not_initialised"
@@ -125,7 +127,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """So many damaged parts of its log and superblock were made whole since it was started."""
     repaired_ago_ms: int | None = None
     flags: tuple[str, ...] = ()
-    """`abdicated`, `repairing`, `drained`, `full`, `cut_off`, `behind`, `has_log`."""
+    """The words behind its status (docs/cli.md), or `has_log`."""
     trouble: str | None = None
     text: str = ""
     """Of the trouble, for people."""

@@ -215,6 +215,7 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
         "drained": standing.is_drained,
         "full": standing.is_full,
         "disputed": standing.is_disputed,
+        "store_stuck": standing.is_store_stuck,
     }
     found = ReplicaView(
         slot=member.slot,

@@ -35,6 +35,8 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:
         return Reason(ReasonCode.DISK_FULL, f"disk of {name} nearly full", name)
+    if "store_stuck" in replica.flags:
+        return Reason(ReasonCode.STORE_STUCK, f"run store of {name} stuck", name)
     if BEHIND in replica.flags:
         return Reason(ReasonCode.REPLICA_BEHIND, f"{name} far behind", name)
     apart_ms = replica.clock_ms or 0

@@ -128,6 +128,7 @@ class MemberDesk:
             repaired=status.repaired,
             repaired_at_us=status.repaired_at_us,
             is_disputed=status.is_disputed,
+            is_store_stuck=status.is_store_stuck,
         )
 
     def _history(self) -> History:

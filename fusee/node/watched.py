@@ -186,6 +186,7 @@ class Watched:
             repaired_at_us=self._repaired_at_us,
             is_disputed=self._disputed_op > 0,
             is_drained=self.is_drained,
+            is_store_stuck=state.is_store_stuck,
         )
 
     def _primary_heard_ms(self) -> float | None:

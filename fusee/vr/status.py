@@ -119,6 +119,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
     is_drained: bool = False
     """An operator has said that it is about to be stopped."""
+    is_store_stuck: bool = False
+    """Its run store is far behind and gets nowhere (RS-24)."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -261,6 +261,8 @@ class Standing(Message, frozen=True, tag="standing"):
     """When the last of them was."""
     is_disputed: bool = False
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
+    is_store_stuck: bool = False
+    """Its run store is far behind and gets nowhere (RS-24)."""
 
 
 class ViewBegun(Message, frozen=True):

@@ -57,6 +57,22 @@ def test_a_backup_that_is_cut_off_from_its_primary_either_way_is_none_to_spare(i
     assert look(group).state == "healthy"
 
 
+def test_a_stuck_run_store_is_shown_and_its_replica_is_the_last_choice_to_lead():
+    group = Group()
+    group.primary()
+    group.times.run(30)
+    best = candidates_of(look(group))[0].replica.slot
+    group.desks[best].node.passing.note_stuck(True)
+
+    view = look(group)
+    assert [reason.code for reason in view.reasons] == ["store_stuck"]
+    assert view.replicas[best].flags == ("store_stuck",)
+    assert candidates_of(view)[-1].replica.slot == best
+
+    group.desks[best].node.passing.note_stuck(False)
+    assert look(group).state == "healthy"
+
+
 @pytest.mark.parametrize(
     ("lag_ops", "lag_ms", "is_far"),
     [(1, 60_000, True), (50_000, None, True), (500, 80, False), (2, None, False)],
