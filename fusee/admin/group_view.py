@@ -132,6 +132,9 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     text: str = ""
     """Of the trouble, for people."""
     last_known: LastKnown | None = None
+    refused: dict[str, int] = {}
+    silence_ms: int | None = None
+    quorum_ms: int | None = None
 
     @property
     def is_reachable(self) -> bool:

@@ -234,6 +234,9 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
         clock_ms=standing.clock_ms if heard is leader else None,
         repaired=standing.repaired,
         repaired_ago_ms=_repaired_ago_ms(standing),
+        refused=standing.refused,
+        silence_ms=standing.silence_ms,
+        quorum_ms=standing.quorum_ms,
     )
     if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
         return found

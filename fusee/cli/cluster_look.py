@@ -16,11 +16,10 @@ from fusee.admin.candidates import loss_of
 from fusee.admin.views import changes_of
 from fusee.cli.exits import ExitCode
 from fusee.cli.group_output import (
-    COLUMNS,
     EXITS,
     document_of,
     print_group,
-    rows_of,
+    print_replicas,
     silence_document,
     time_of,
 )
@@ -52,9 +51,20 @@ _CLEAR = "\x1b[H\x1b[2J"
     metavar="SECONDS",
     help="Look again every so often, until Ctrl-C. JSON is then one line a look.",
 )
+@click.option(
+    "--wide", "is_wide", is_flag=True, help="Also the lag in ops and bytes, and timeouts."
+)
+@click.option(
+    "--require-all",
+    "needs_all",
+    is_flag=True,
+    help="Let a group that is not healthy end --watch too, with its exit code.",
+)
 @output_option
 @group_options
-def status(target: GroupTarget, output: str, every_s: float | None) -> None:
+def status(
+    target: GroupTarget, output: str, every_s: float | None, is_wide: bool, needs_all: bool
+) -> None:
     """Show who leads, who lags, and what to do.
 
     Any one live replica suffices: it names the others, and all are asked. LAG is how long the
@@ -66,13 +76,15 @@ def status(target: GroupTarget, output: str, every_s: float | None) -> None:
     while True:
         asked = asyncio.run(ask_group(known.seeds, known.tls))
         view = known.judged(asked, tuple(earlier.values()))
-        is_line = every_s is not None and output == JSON
-        _print_look(asked, view, output, is_line=is_line, clears=every_s is not None)
-        if every_s is None:
+        _print_look(asked, view, output, is_wide=is_wide, watches=every_s is not None)
+        if every_s is None or needs_all:
             if view is None:
                 raise nobody_answers(asked)
             if EXITS[view.state]:
                 raise click.exceptions.Exit(EXITS[view.state])
+        elif view is None and output != JSON:
+            nobody_answers(asked).show()
+        if every_s is None:
             return
         if view is not None and view.is_initialised:
             known = target.of(view)
@@ -81,25 +93,24 @@ def status(target: GroupTarget, output: str, every_s: float | None) -> None:
 
 
 def _print_look(
-    asked: Sequence[Asked], view: GroupView | None, output: str, *, is_line: bool, clears: bool
+    asked: Sequence[Asked], view: GroupView | None, output: str, *, is_wide: bool, watches: bool
 ) -> None:
     if output == JSON:
         document = silence_document(asked) if view is None else document_of(view)
-        if is_line:
+        if watches:
             click.echo(msgspec.json.encode(document))
             sys.stdout.flush()
         else:
             print_json(document)
         return
-    if clears and sys.stdout.isatty():
+    if watches and sys.stdout.isatty():
         click.echo(_CLEAR, nl=False)
     if view is None:
-        if clears:
-            nobody_answers(asked).show()
-    elif output == TSV:
-        print_tsv(("MARK", *COLUMNS[1:]), rows_of(view))
+        return
+    if output == TSV:
+        print_replicas(view.replicas, is_tsv=True, is_wide=is_wide)
     else:
-        print_group(view)
+        print_group(view, is_wide=is_wide)
 
 
 @click.command("members")

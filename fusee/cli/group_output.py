@@ -14,7 +14,7 @@ from fusee.admin.asked import Unheard
 from fusee.admin.group_view import SET_BACK, GroupView, LastKnown, Part, ReasonCode, State
 from fusee.cli.exits import ExitCode
 from fusee.cli.growth_advice import on_founding, on_newcomers
-from fusee.cli.output import duration, print_table, timestamp
+from fusee.cli.output import duration, print_table, print_tsv, timestamp
 from fusee.wire.operators import Status
 
 if TYPE_CHECKING:
@@ -30,7 +30,8 @@ COLUMNS = (
     " ", "REPLICA", "ADDRESS", "ROLE", "STATUS", "VIEW", "DURABLE", "COMMIT", "LAG", "RTT",
     "VERSION", "SEEN",
 )  # fmt: skip
-NUMBERS = ("VIEW", "DURABLE", "COMMIT", "LAG", "RTT", "SEEN")
+WIDE = ("LAG_OPS", "LAG_BYTES", "SILENCE_MS", "QUORUM_MS")
+NUMBERS = ("VIEW", "DURABLE", "COMMIT", "LAG", "RTT", "SEEN", *WIDE)
 
 EXITS = {
     State.HEALTHY: ExitCode.OK,
@@ -44,14 +45,14 @@ def time_of(at_us: int) -> datetime:
     return datetime.fromtimestamp(at_us / 1e6, UTC)
 
 
-def print_group(view: GroupView) -> None:
+def print_group(view: GroupView, *, is_wide: bool) -> None:
     """Print a group for people."""
     pairs = _header(view)
     width = max(len(left) for _, left, _, _ in pairs) + 5
     for name, left, other, right in pairs:
         click.echo(f"{name:<8}  {left:<{width}}{other:<6}  {right}".rstrip())
     click.echo()
-    print_table(COLUMNS, rows_of(view), numbers=NUMBERS)
+    print_replicas(view.replicas, is_wide=is_wide)
     advice = advice_on(view)
     if advice:
         click.echo()
@@ -113,9 +114,22 @@ def _past_text(last: Leader | None) -> str:
 # ---------------------------------------------------------------- the table
 
 
-def rows_of(view: GroupView) -> list[tuple[str, ...]]:
-    """Return the cells of each replica, by `COLUMNS`."""
-    return [_row(replica) for replica in view.replicas]
+def print_replicas(
+    replicas: Sequence[ReplicaView], *, is_tsv: bool = False, is_wide: bool = False
+) -> None:
+    """Print a line for each replica."""
+    columns = COLUMNS + WIDE if is_wide else COLUMNS
+    rows = [_row(one) + _wide(one) if is_wide else _row(one) for one in replicas]
+    if is_tsv:
+        print_tsv(("MARK", *columns[1:]), rows)
+    else:
+        print_table(columns, rows, numbers=NUMBERS)
+
+
+def _wide(replica: ReplicaView) -> tuple[str, ...]:
+    numbers = (replica.lag_ops, replica.lag_bytes, replica.silence_ms, replica.quorum_ms)
+    cells = tuple("?" if number is None else f"{number:,}" for number in numbers)
+    return ("-", "-", *cells[2:]) if replica.role is Part.PRIMARY else cells
 
 
 def _row(replica: ReplicaView) -> tuple[str, ...]:
@@ -262,9 +276,8 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
         return found | {"error": replica.trouble, "text": replica.text, "last_known": past}
     numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
     found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}
-    return found | _present(
-        replica, (*numbers, "version", "clock_ms", "repaired", "repaired_ago_ms")
-    )
+    more = ("clock_ms", "repaired", "repaired_ago_ms", "refused", "silence_ms", "quorum_ms")
+    return found | _present(replica, (*numbers, "version", *more))
 
 
 def _newcomer_document(one: Newcomer) -> dict[str, Any]:

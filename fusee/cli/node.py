@@ -12,11 +12,11 @@ import click
 from fusee.admin.candidates import loss_of
 from fusee.admin.failover import CannotMove, plan_move
 from fusee.cli.exits import CommandFailed, ExitCode
-from fusee.cli.group_output import COLUMNS, NUMBERS, document_of, rows_of
+from fusee.cli.group_output import document_of, print_replicas
 from fusee.cli.group_target import GroupTarget, founded, group_options, no_replica
 from fusee.cli.moving import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.options import output_option
-from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
+from fusee.cli.output import JSON, TSV, print_json
 
 if TYPE_CHECKING:
     from fusee.admin.candidates import Loss
@@ -62,14 +62,15 @@ def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: s
     """Show one replica: 0 if it is normal and in the primary's view, else 4."""
     if output == JSON:
         print_json(document_of(view)["replicas"][replica.slot])
+    elif output == TSV:
+        print_replicas([replica], is_tsv=True)
     else:
-        row = rows_of(view)[replica.slot]
-        if output == TSV:
-            print_tsv(("MARK", *COLUMNS[1:]), [row])
-        else:
-            print_table(COLUMNS, [row], numbers=NUMBERS)
-            if replica.text:
-                click.echo(replica.text)
+        print_replicas([replica])
+        if replica.text:
+            click.echo(replica.text)
+        if replica.refused:
+            counts = (f"{reason} {count:,}" for reason, count in sorted(replica.refused.items()))
+            click.echo(f"connections refused: {', '.join(counts)}")
     if not replica.does_its_part:
         raise click.exceptions.Exit(ExitCode.UNAVAILABLE)
 

@@ -129,6 +129,9 @@ class MemberDesk:
             repaired_at_us=status.repaired_at_us,
             is_disputed=status.is_disputed,
             is_store_stuck=status.is_store_stuck,
+            refused=status.refused,
+            silence_ms=round(status.silence_ms),
+            quorum_ms=round(status.quorum_ms),
         )
 
     def _history(self) -> History:

@@ -303,6 +303,7 @@ class NodeThread:
                 desk=desk,
                 lines=self.calls,
             )
+            self.node.watched.refused = self._peers.refused
             try:
                 bound = await self._peers.listen(host, port)
                 self._opened.set_result(bound)

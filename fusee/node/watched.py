@@ -42,6 +42,8 @@ class Watched:
         """It is about to be stopped, and gives the lead to another member if it gets it."""
         self.stopped = ""
         self.connected: set[int] = set()
+        self.refused: dict[str, int] = {}
+        """Counted by whoever has the connections."""
         self.asked_by = ""
         """The last operator who wanted another view."""
         self.heard_ns: dict[int, int] = {}
@@ -187,6 +189,7 @@ class Watched:
             is_disputed=self._disputed_op > 0,
             is_drained=self.is_drained,
             is_store_stuck=state.is_store_stuck,
+            refused=dict(self.refused),
         )
 
     def _primary_heard_ms(self) -> float | None:

@@ -121,6 +121,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """An operator has said that it is about to be stopped."""
     is_store_stuck: bool = False
     """Its run store is far behind and gets nowhere (RS-24)."""
+    refused: dict[str, int] = {}
+    """Connections that were refused, by it or to it, since it was started; by reason."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

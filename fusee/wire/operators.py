@@ -263,6 +263,12 @@ class Standing(Message, frozen=True, tag="standing"):
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
     is_store_stuck: bool = False
     """Its run store is far behind and gets nowhere (RS-24)."""
+    refused: dict[Text, Number] = {}
+    """Connections that were refused, by it or to it, since it was started; by reason."""
+    silence_ms: Number | None = None
+    """After so long without a word it suspects its primary."""
+    quorum_ms: Number | None = None
+    """After so long without a quorum it stops acting as one."""
 
 
 class ViewBegun(Message, frozen=True):

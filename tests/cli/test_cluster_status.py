@@ -272,3 +272,33 @@ def test_a_group_that_grows_says_whom_it_waits_for_and_what_goes_on_with_it(fuse
         assert "r1 at" in result.stdout
         assert "learns, but nobody waits for it\n" in result.stdout
         assert "To go on with it: fusee cluster grow --with" in result.stdout
+
+
+def test_refused_connections_are_shown_by_reason_and_are_no_fault(fusee):
+    refused = {"not a frame": 1_200, "expired": 3}
+    with staged(refused=refused) as group:
+        whole = ask(fusee, group, "status", "-o", "json")
+        one = fusee("node", "status", "--replica", "r1", "--seed", group.addresses[1])
+    assert (whole.exit_code, json.loads(whole.stdout)["replicas"][1]["refused"]) == (0, refused)
+    assert one.stdout.endswith("connections refused: expired 3, not a frame 1,200\n")
+
+
+def test_wide_adds_the_lag_in_ops_and_bytes_and_how_long_replicas_wait(fusee):
+    with staged(silence_ms=150, quorum_ms=100) as group:
+        group.change([0], peers=(PeerStanding(1, lag_ops=2, lag_bytes=8_192, lag_ms=4),))
+        group.kill(2)
+        people = ask(fusee, group, "status", "--wide")
+        scripts = ask(fusee, group, "status", "--wide", "-o", "tsv")
+    assert "8,192" in rows(people)["r1"]
+    assert [line.split("\t")[-4:] for line in scripts.stdout.splitlines()[1:]] == [
+        ["-", "-", "150", "100"],
+        ["2", "8,192", "150", "100"],
+        ["?", "?", "?", "?"],
+    ]
+
+
+@pytest.mark.parametrize("watch", [(), ("--watch", "0.1")])
+def test_who_requires_all_ends_at_a_degraded_group_though_it_watches(fusee, watch):
+    with staged() as group:
+        group.kill(2)
+        assert ask(fusee, group, "status", "--require-all", *watch).exit_code == 3

@@ -248,3 +248,16 @@ async def test_a_learner_that_does_not_come_is_waited_for_as_long_as_the_operato
         assert isinstance(refused, No)
         assert refused.reason == "changing"
         asking.cancel()
+
+
+@in_loop
+async def test_a_member_tells_whom_it_has_refused_and_how_long_it_waits():
+    async with group() as replicas:
+        reader, writer = await asyncio.open_connection("127.0.0.1", replicas[0].port)
+        writer.write(b"GET / HTTP/1.0\r\n\r\n")
+        await reader.read()
+        writer.close()
+
+        told = (await look(replicas)).replicas[0]
+        assert told.refused["not a frame"] == 1
+        assert 0 < (told.quorum_ms or 0) < (told.silence_ms or 0)

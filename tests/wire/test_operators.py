@@ -148,6 +148,7 @@ def test_a_negative_lag_is_no_answer():
 
 def test_a_later_release_may_say_more_and_have_new_words():
     known = msgspec.msgpack.decode(encode(standing(0, status="dreaming")))
+    known["peers"][0]["mood"] = "fine"
     later = msgspec.msgpack.encode({**known, "mood": "fine"})
     heard = decode_answer(later)
     assert isinstance(heard, Standing)
