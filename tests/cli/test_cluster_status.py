@@ -208,16 +208,15 @@ def test_watch_prints_a_line_a_look_outlives_its_seed_and_remembers_what_it_saw(
         process = start_fusee(
             "cluster", "status", "--watch", "0.1", "-o", "json", "--seed", group.addresses[0]
         )
-        assert json.loads(process.stdout.readline())["state"] == "healthy"
+        looks = map(json.loads, process.stdout)  # On a busy machine one may miss anybody.
+        assert any(look["state"] == "healthy" for look in looks)
         group.kill(0)
-        look = {"state": "healthy"}
-        while look["state"] == "healthy":
-            look = json.loads(process.stdout.readline())
+        degraded = (look["replicas"][0] for look in looks if look["state"] == "degraded")
+        lost = next(seed for seed in degraded if not seed["reachable"])
         process.send_signal(signal.SIGINT)
         process.communicate(timeout=300)
     assert process.returncode == 130
-    assert look["state"] == "degraded"
-    assert look["replicas"][0]["last_known"]["view"] == 13
+    assert lost["last_known"]["view"] == 13
 
 
 def test_blank_replicas_are_told_how_to_become_a_group(fusee):

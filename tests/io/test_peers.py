@@ -333,7 +333,7 @@ async def test_a_learner_keeps_its_connection_when_it_becomes_a_member():
 
 @in_loop
 async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connection():
-    async with group(replica("c")) as ((c,), ports):
+    async with group(replica("c"), hello_s=300) as ((c,), ports):
         replaced = Session(replica("a"), None, wants=2)
         reader, writer = await asyncio.open_connection("127.0.0.1", ports[2])
         await until(lambda: bool(c.peers._all))

@@ -19,6 +19,7 @@ from tests.wire.groups import replica
 @pytest.mark.parametrize(("data", "reason"), [(b"fz\x01", "cut off"), (b"\x16\x03", "no TLS")])
 @in_loop
 async def test_who_stops_short_and_stays_is_counted(data, reason, tmp_path, caplog):
+    pytest.importorskip("cryptography", reason="cryptography is not for this platform")
     authority = Authority("orders")
     authority.write(tmp_path)
     tls = {"b": Tls(authority.issue(tmp_path, "b"))} if reason == "no TLS" else None
