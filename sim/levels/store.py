@@ -9,6 +9,7 @@ are compared with what is true, and its content with that of a store that was bu
 from __future__ import annotations
 
 import sqlite3
+from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -72,7 +73,7 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
         verdict,
         violations,
         run.trace.hash,
-        {"batches": len(run.world.log.batches), "lives": run.world.lives},
+        {"batches": len(run.world.log.batches), "lives": run.world.lives, **run.counters},
         run.marks.names(),
         () if verdict is Verdict.CLEAN else run.trace.lines(),
     )
@@ -85,6 +86,7 @@ class _Run:
         self.world = StoreWorld(stream(seed, "queue").choice(QUEUES_BYTES))
         self.trace = Trace()
         self.marks = Marks()
+        self.counters: Counter[str] = Counter()
         self._options = options
         self._random = stream(seed, "runs")
         self._faults = stream(seed, "faults")
@@ -164,10 +166,13 @@ class _Run:
             number = self._faults.randrange(len(images))
             if number < len(images) - 1:
                 self.marks.hit("crash:older-commit")
+                self.counters["fault:lost-commits"] += 1
             self._note("crash", where, number, len(images))
             return images[number]
 
+        self.counters["crashes"] += 1
         self.world.crash(choose)
+        self.counters["recoveries"] += 1
 
     def _check(self) -> None:
         known = len(self.world.log.runs)
