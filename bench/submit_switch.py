@@ -60,14 +60,18 @@ def turn(loops):
 
 
 async def run(delay_us, path, yields, turns, loops, seconds):
-    """Return the cycles, sorted, and turns a second."""
+    """Return the cycles, sorted, and turns a second.
+
+    The first cycle counts from the start, and is waited for: a loop that does not yield can
+    starve the writer thread for longer than `seconds`, and that is then the figure.
+    """
     loop = asyncio.get_running_loop()
     submitter = Submitter(SleepingDevice(delay_us), wake_loop(loop), SystemClock())
     submitter.mode.forced = path
-    ended_ns = []
+    ended_ns = [time.perf_counter_ns()]
     done_turns = 0
     finished = loop.create_future()
-    stop_ns = time.perf_counter_ns() + int(seconds * 1e9)
+    stop_ns = ended_ns[0] + int(seconds * 1e9)
 
     def iterate():
         nonlocal done_turns
@@ -79,7 +83,7 @@ async def run(delay_us, path, yields, turns, loops, seconds):
                 time.sleep(0)
         done_turns += turns
         if not submitter.busy:
-            if time.perf_counter_ns() > stop_ns:
+            if len(ended_ns) > 1 and time.perf_counter_ns() > stop_ns:
                 finished.set_result(None)
                 return
             submitter.submit("log", 0, BLOCK, lambda _: ended_ns.append(time.perf_counter_ns()))
@@ -89,7 +93,7 @@ async def run(delay_us, path, yields, turns, loops, seconds):
     await finished
     submitter.close()
     cycles_us = sorted((b - a) / 1000 for a, b in itertools.pairwise(ended_ns))
-    took_s = seconds if len(ended_ns) < 2 else (ended_ns[-1] - ended_ns[0]) / 1e9
+    took_s = (ended_ns[-1] - ended_ns[0]) / 1e9
     return cycles_us, done_turns / took_s
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from bench import submit_switch
 from bench.__main__ import MODULES, NAMES, run
 from bench.chain import chain
 from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
@@ -19,6 +20,7 @@ from bench.open_load import lone_chain, run_lone_chain
 from bench.raw import RawWrites, calibration_notes
 from bench.rows import Limit, Row, checked, exit_code, failed_row, table
 from bench.stats import gaps, p50, p99, unrest
+from bench.switch_over import PATHS
 from bench.watch import Watched
 from fusee import Engine
 from fusee.io.mounts import find_mount
@@ -237,6 +239,17 @@ def test_a_chain_whose_time_is_over_before_its_first_step_still_has_a_figure() -
             return await run_lone_chain(engine, "late", 0.0)
 
     assert p50(gaps(asyncio.run(main()))) > 0
+
+
+@pytest.mark.parametrize(("path", "yields"), [path[1:] for path in PATHS])
+def test_a_write_that_outlasts_its_measurement_is_a_cycle_all_the_same(
+    path: str, yields: str
+) -> None:
+    cycles_us, turns_a_second = asyncio.run(submit_switch.run(1000, path, yields, 4, 100, 0.0))
+
+    assert len(cycles_us) == 1
+    assert cycles_us[0] >= 1000
+    assert turns_a_second > 0
 
 
 def test_statistics() -> None:
