@@ -28,15 +28,24 @@ def as_backup(replica: ReplicaView, peer: PeerStanding, head_op: int) -> Replica
     found = replace(
         replica, clock_ms=peer.clock_ms, lag_ops=lag_ops, lag_bytes=lag_bytes, lag_ms=lag_ms
     )
-    if peer.echo_ms is not None and peer.echo_ms * 1_000_000 > SILENCE_NS_MAX:
+    if peer.echo_ms is not None and is_cut_off(peer.echo_ms):
         text = (
             f"the primary has had no answer from it for {peer.echo_ms // 1000:,} s: look at the"
             " network between them, and at the logs of both"
         )
         return replace(found, flags=(*found.flags, CUT_OFF), text=text)
-    # What the primary no longer has in memory has no age.
-    is_far = lag_ops > WINDOW_BATCHES_MAX if lag_ms is None else lag_ms > LAG_MS_MAX
-    return replace(found, role=Part.BACKUP, flags=(*found.flags, BEHIND) if is_far else found.flags)
+    flags = (*found.flags, BEHIND) if is_behind(lag_ops, lag_ms) else found.flags
+    return replace(found, role=Part.BACKUP, flags=flags)
+
+
+def is_cut_off(echo_ms: float) -> bool:
+    """Whether the newest heartbeat that a backup has answered is older than any group waits."""
+    return echo_ms * 1_000_000 > SILENCE_NS_MAX
+
+
+def is_behind(lag_ops: int, lag_ms: float | None) -> bool:
+    """Whether commits would wait for it. What the primary no longer has in memory has no age."""
+    return lag_ops > WINDOW_BATCHES_MAX if lag_ms is None else lag_ms > LAG_MS_MAX
 
 
 def _lag_ops(peer: PeerStanding, head_op: int, durable_op: int) -> int:

@@ -6,10 +6,15 @@ Everything here is of one look. What is known from before is marked as such, wit
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.wire.operators import Status
+
+if TYPE_CHECKING:
+    from fusee.vr.status import NodeStatus
+    from fusee.wire.operators import Standing
 
 HAS_LOG = "has_log"
 """Flag of a blank replica whose directory has the log of an engine that ran alone."""
@@ -17,6 +22,18 @@ CUT_OFF = "cut_off"
 """Flag of a replica that is in the view of the primary, and does not answer its heartbeats."""
 BEHIND = "behind"
 """Flag of a backup whose disk is so far behind that commits would wait for it."""
+
+
+def flags_of(replica: Standing | NodeStatus) -> dict[str, bool]:
+    """Return the flags that a replica knows of itself, and whether each holds."""
+    return {
+        "abdicated": replica.is_abdicated,
+        "repairing": replica.is_repairing,
+        "drained": replica.is_drained,
+        "full": replica.is_full,
+        "disputed": replica.is_disputed,
+        "store_stuck": replica.is_store_stuck,
+    }
 
 
 class State(StrEnum):

@@ -26,6 +26,7 @@ from fusee.admin.group_view import (
     ReplicaView,
     State,
     Stray,
+    flags_of,
 )
 from fusee.admin.newcomers import is_to_join, newcomers_of
 from fusee.admin.reasons import reason_of
@@ -209,14 +210,6 @@ def _stranger(standing: Standing) -> str:
 
 def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView:
     standing = heard.standing
-    flags = {
-        "abdicated": standing.is_abdicated,
-        "repairing": standing.is_repairing,
-        "drained": standing.is_drained,
-        "full": standing.is_full,
-        "disputed": standing.is_disputed,
-        "store_stuck": standing.is_store_stuck,
-    }
     found = ReplicaView(
         slot=member.slot,
         name=member.name,
@@ -229,7 +222,7 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
         commit_op=standing.commit_op,
         rtt_us=heard.took_us,
         version=standing.version,
-        flags=tuple(word for word, holds in flags.items() if holds),
+        flags=tuple(word for word, holds in flags_of(standing).items() if holds),
         text=standing.stopped,
         clock_ms=standing.clock_ms if heard is leader else None,
         repaired=standing.repaired,

@@ -215,8 +215,7 @@ def _copied(origin: Origin, slot: int) -> ViewBegun:
 
 
 def _peer(peer: PeerStatus, head_op: int) -> PeerStanding:
-    # No ack of this view yet: then nobody has said how far its disk is.
-    is_known = bool(peer.acked_op) or head_op == 0
+    is_known = peer.has_acked(head_op)
     return PeerStanding(
         slot=peer.slot,
         is_connected=peer.is_connected,

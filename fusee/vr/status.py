@@ -69,6 +69,10 @@ class PeerStatus(msgspec.Struct, frozen=True):
     echo_ms: float | None = None
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
 
+    def has_acked(self, head_op: int) -> bool:
+        """Whether it has said in this view how far its disk is; else its lag is the whole log."""
+        return bool(self.acked_op) or head_op == 0
+
 
 class NodeStatus(msgspec.Struct, frozen=True):
     """One replica at one moment."""
