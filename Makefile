@@ -2,7 +2,7 @@
 # Needs Python 3.11 to 3.13, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test lint types unit evict others check-quick sim sim-groups tla tla-nightly bench clean
+.PHONY: help demo demo-cluster test lint types unit evict others check-quick sim sim-groups tla tla-nightly alerts bench clean
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.13 python3.12 python3.11; do \
@@ -86,6 +86,12 @@ tla: $(TLC) ## search the TLA+ models, and each with a bug that must be found; n
 tla-nightly: $(TLC) # The same within larger bounds, and many transcripts: for hours.
 	@$(BIN)/python -m tla.traces --seeds 0:2000
 	@$(BIN)/python -m tla.check --nightly $(MODELS)
+
+PROMTOOL ?= promtool
+alerts: $(DEV) ## test the alerts, and lint what a replica exposes; needs promtool, of Prometheus
+	@$(PROMTOOL) check rules --lint-fatal cluster/prometheus/fusee.rules.yml
+	@$(PROMTOOL) test rules cluster/prometheus/fusee.rules.test.yml
+	@$(BIN)/python -m tests.admin.scrapes | $(PROMTOOL) check metrics
 
 bench: $(PROJECT) ## the measurements of bench/README.md, as ratios taken in one run
 	@$(BIN)/python -m bench $(ARGS)

@@ -35,12 +35,26 @@ class Stage(StrEnum):
     """It takes no new work, or is closed already."""
 
 
+class Certificate(msgspec.Struct, frozen=True):
+    """The one that a replica shows to the others now."""
+
+    expires_at_s: float
+    """Unix time."""
+    reloads: dict[str, int]
+    """How often renewed files were "ok", and "rejected"."""
+
+
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """What is known of one engine and its replica at one moment."""
 
     stage: Stage
     replica: str | None = None
-    """What people call it; None where it is alone, or not open yet."""
+    """What people call it; None where it is alone."""
+    cluster: str | None = None
+    """What they call its group."""
+    group_id: str = ""
+    """In hexadecimal, once it belongs to a group."""
+    certificate: Certificate | None = None
     stopped: str = ""
     """Why nothing will ever commit here again."""
     loop_silent_ms: float = 0.0
@@ -126,6 +140,11 @@ def examine(checks: tuple[Check, ...], vitals: Vitals, asked: Asked) -> tuple[Fo
 def passes(probe: str, vitals: Vitals, asked: Asked) -> bool:
     """Whether nothing is wrong that counts for a probe."""
     return all(found.is_ok for found in examine(PROBES[probe], vitals, asked))
+
+
+def holds(check: Check, vitals: Vitals) -> bool:
+    """Whether one check finds nothing wrong."""
+    return not _CHECKS[check](vitals, Asked())
 
 
 # ---------------------------------------------------------------- the checks

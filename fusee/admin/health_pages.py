@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 STATUS = "status"
 """The page that says everything and is well as long as somebody can say it."""
+METRICS = "metrics"
 PARAMETERS_MAX = 16
 _TEXT = "text/plain; charset=utf-8"
 _JSON = "application/json"
@@ -45,10 +46,14 @@ class Page(msgspec.Struct, frozen=True):
 
 def page_of(name: str, query: str, vitals: Vitals) -> Page:
     """Return the page of a name without its slash; the query as it was in the URL."""
+    if name == METRICS:
+        return _metrics(vitals)
     probe = name.removesuffix(".json")
     if probe not in PROBES and probe != STATUS:
         pages = " ".join(f"/{known}" for known in (*PROBES, STATUS))
-        return text_page(404, f"no such page; there are {pages}, each also with .json")
+        return text_page(
+            404, f"no such page; there are {pages}, each also with .json, and /{METRICS}"
+        )
     try:
         asked, unknown = _read(query)
     except ValueError as error:
@@ -69,6 +74,16 @@ def page_of(name: str, query: str, vitals: Vitals) -> Page:
 def text_page(code: int, text: str) -> Page:
     """Return a page of plain text."""
     return Page(code, _TEXT, f"{text}\n".encode())
+
+
+def _metrics(vitals: Vitals) -> Page:
+    try:
+        from fusee.admin.exposition import MEDIA_TYPE, exposition_of
+    except ModuleNotFoundError as error:
+        if error.name != "prometheus_client":
+            raise
+        return text_page(501, "metrics need prometheus-client: pip install 'fusee[server]'")
+    return Page(200, MEDIA_TYPE, exposition_of(vitals))
 
 
 def _read(query: str) -> tuple[Asked, list[str]]:

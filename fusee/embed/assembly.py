@@ -43,12 +43,14 @@ from fusee.vr.state import ReplicaState, ReplicaStatus
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
+    from fusee.embed.cluster import Cluster
     from fusee.embed.engine_node import EngineNode
     from fusee.engine.commitlog import GroupLog
     from fusee.engine.fold import StoreState
     from fusee.engine.recovery import Recovery
     from fusee.engine.table import RunTable
     from fusee.io.surroundings import Aside
+    from fusee.io.tls import Tls
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
     from fusee.node.handover_line import OnAsked
@@ -86,6 +88,11 @@ class Opening:
     """Called once that is so and operators can reach the replica, on the engine's loop."""
     failure: str = ""
     """Why it could not be opened when its group was founded at last."""
+    cluster: Cluster | None = None
+    """Which replica of which group it is to be."""
+    tls: Tls | None = None
+    group_id: bytes = b""
+    """Once its directory belongs to a group."""
 
 
 @dataclass(frozen=True, slots=True)

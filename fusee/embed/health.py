@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.health import Stage, Vitals
+from msgspec.structs import replace
+
+from fusee.admin.health import Certificate, Stage, Vitals
 from fusee.admin.trail import Trail
 from fusee.embed.pulse import Pulse
 from fusee.vr.status import Condition
@@ -39,18 +41,26 @@ class Observer:
 
     def look(self) -> Vitals:
         """Return how the engine is now."""
-        silent_ms = self._pulse.feel() if self._pulse is not None else 0.0
+        opening = self._opening
+        cluster, tls = opening.cluster, opening.tls
+        vitals = Vitals(
+            stage=Stage.BLANK if opening.is_blank else Stage.OPENING,
+            replica=None if cluster is None else cluster.me,
+            cluster=None if cluster is None else cluster.name,
+            group_id=opening.group_id.hex(),
+            certificate=None if tls is None else Certificate(tls.expires_at_s, dict(tls.reloads)),
+            stopped=opening.failure,
+            loop_silent_ms=self._pulse.feel() if self._pulse is not None else 0.0,
+        )
         life = self._life()
         if life is None or not life.was_opened:
-            stage = Stage.BLANK if self._opening.is_blank else Stage.OPENING
-            return Vitals(stage=stage, stopped=self._opening.failure, loop_silent_ms=silent_ms)
+            return vitals
         assembly, member = life.assembly, life.member
         status = assembly.status()
-        return Vitals(
+        return replace(
+            vitals,
             stage=Stage.CLOSING if life.core.closing else Stage.OPEN,
-            replica=None if assembly.membership is None else assembly.membership.name,
             stopped=_why_stopped(life, status),
-            loop_silent_ms=silent_ms,
             status=status,
             leads=member is None or member.roles.leads,
             has_quorum=assembly.node.may_act_until_ns > self._clock.monotonic_ns(),

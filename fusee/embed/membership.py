@@ -73,7 +73,8 @@ async def assemble_member(
     Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, and
     OSError where the address cannot be had; nothing is held then.
     """
-    tls = cluster.tls()
+    opening.cluster = cluster
+    tls = opening.tls = cluster.tls()
     directory = Directory.acquire(path)
     path = directory.path  # The application may go to another working directory.
     device: FileDevice | None = None
@@ -85,7 +86,7 @@ async def assemble_member(
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
         superblock = await _founded(device, cluster, surroundings, tls, opening)
-        me = checked_self(superblock, cluster)
+        me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
         store = ReplicaStore(StoreFiles(path), superblock, wake)
         thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)

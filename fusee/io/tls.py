@@ -14,7 +14,6 @@ Whose certificate it is decides the hello (`fusee.wire.hello`), by subjectAltNam
 from __future__ import annotations
 
 import ssl
-from collections import Counter
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
@@ -58,8 +57,8 @@ class Tls:
 
     def __init__(self, files: TlsFiles) -> None:
         """Read the files. Raises `TlsRefused`."""
-        self.reloads: Counter[str] = Counter()
-        """How reloads have ended: "ok" or "rejected"."""
+        self.reloads = {"ok": 0, "rejected": 0}
+        """How reloads have ended."""
         self.names: frozenset[str]
         self.expires_at_s: float
         """Unix time at which the certificate ends."""

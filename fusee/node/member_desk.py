@@ -122,7 +122,7 @@ class MemberDesk:
             peers=tuple(_peer(peer, status.head_op) for peer in status.peers),
             stopped=status.stopped[:400],
             coming=self._node.watched.coming,
-            learners=tuple(_peer(one, status.head_op) for one in self._node.watched.learners),
+            learners=tuple(_peer(one, status.head_op) for one in status.learners),
             clock_ms=_whole(status.clock_ms),
             is_full=status.is_full,
             repaired=status.repaired,

@@ -51,6 +51,7 @@ class Watched:
         self._state = state
         self._clock = clock
         self._views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
+        self._views_begun = dict.fromkeys(Cause, 0)
         self._begun_view: int = -1
         self._left_view: int = state.log_view
         self._left_ns = clock.monotonic_ns()
@@ -92,6 +93,7 @@ class Watched:
 
     def _begin(self, state: ReplicaState, cause: Cause) -> None:
         cause = self._why or cause
+        self._views_begun[cause] += 1
         took_ns = self._clock.monotonic_ns() - self._left_ns
         self._views.append(
             ViewChange(
@@ -190,6 +192,10 @@ class Watched:
             is_drained=self.is_drained,
             is_store_stuck=state.is_store_stuck,
             refused=dict(self.refused),
+            member_count=state.member_count,
+            views_begun=dict(self._views_begun),
+            learners=self.learners,
+            is_undecided=state.undecided is not None,
         )
 
     def _primary_heard_ms(self) -> float | None:
@@ -220,6 +226,7 @@ class Watched:
     def _peer(self, slot: int, clock_ms: float | None) -> PeerStatus:
         state = self._state
         heard_ns = self.heard_ns.get(slot)
+        row = next((row for row in state.table.members if row.slot == slot), None)
         is_primary = state.is_primary and state.is_normal
         echo_ns = state.heard_ns.get(slot, state.view_since_ns)
         acked_op = state.durable.get(slot, 0) if is_primary else None
@@ -233,13 +240,10 @@ class Watched:
             lag_bytes=lag_bytes,
             lag_ms=lag_ms,
             clock_ms=clock_ms,
-            fault=self._fault_of(slot),
+            fault="" if row is None else state.faults.get(row.incarnation, ""),
             echo_ms=max(0, self._clock.monotonic_ns() - echo_ns) / MS if is_primary else None,
+            name=str(slot) if row is None else row.name,
         )
-
-    def _fault_of(self, slot: int) -> str:
-        rows = self._state.table.members
-        return self._state.faults.get(rows[slot].incarnation, "") if slot < len(rows) else ""
 
     def _behind(self, op: int) -> tuple[int | None, float | None]:
         """Return how many bytes this log has above an op, and the age of their first batch."""

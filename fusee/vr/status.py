@@ -68,6 +68,7 @@ class PeerStatus(msgspec.Struct, frozen=True):
     """How far its wall clock is ahead of the middle one of the group. Only the primary is told."""
     echo_ms: float | None = None
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
+    name: str = ""
 
     def has_acked(self, head_op: int) -> bool:
         """Whether it has said in this view how far its disk is; else its lag is the whole log."""
@@ -127,6 +128,13 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """Its run store is far behind and gets nowhere (RS-24)."""
     refused: dict[str, int] = {}
     """Connections that were refused, by it or to it, since it was started; by reason."""
+    member_count: int = 1
+    views_begun: dict[Cause, int] = {}
+    """Since it was started, by why the view before had ended."""
+    learners: tuple[PeerStatus, ...] = ()
+    """Of a primary: who is to be a member, by the slot that it is to have."""
+    is_undecided: bool = False
+    """The view that it is to lead waits for a batch that nobody can read."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -13,8 +13,10 @@ from fusee.admin.health import PROBES
 from fusee.embed.assembly import assemble_memory
 from fusee.embed.programs import Registry
 from fusee.io.clock import SystemClock
+from fusee.io.dev_certificates import Authority
 from fusee.io.surroundings import Surroundings
 from fusee.wire.operators import Drain
+from tests.admin.scrapes import Scrape
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses, free_ports, replicas
 from tests.support.probes import ask, probe, until_code, until_said
@@ -219,3 +221,38 @@ async def test_a_replica_that_an_operator_has_drained_gets_no_traffic_unless_it_
         await until_code(health[first], "/primary", 200)
         await caller.ask(group.addresses[backup], Drain(group_id, is_drained=False), timeout_s=60)
         await until_code(health[backup], "/readyz", 200)
+
+
+async def until_metric(address: str, name: str, value: float, **labels: str) -> Scrape:
+    """Scrape until a metric has a value; return that scrape."""
+    while True:
+        found = Scrape(await until_code(address, "/metrics", 200))
+        if found.get(name, **labels) == value:
+            return found
+
+
+@pytest.mark.real
+@in_loop
+async def test_metrics_follow_a_loss_and_the_renewal_of_a_certificate(tmp_path):
+    health, place = free_addresses(), tmp_path / "tls"
+    place.mkdir()
+    authority = Authority.at(place, "fusee", days=2)
+    for name in NAMES:
+        authority.issue(place, name)
+    async with replicas(tmp_path, doubled, health=health) as group:
+        primary = await group.primary()
+        address, lost = health[primary], next(name for name in NAMES if name != primary)
+        first = await until_metric(address, "fusee_quorum_margin_replicas", 1, replica=primary)
+
+        await group.close(lost)
+        now = await until_metric(address, "fusee_quorum_margin_replicas", 0)
+        assert now.get("fusee_peer_connected", peer=lost) == 0
+
+        for ending in ("pem", "key"):
+            (place / f"{primary}.{ending}").unlink()
+        Authority.at(place, "fusee", days=90).issue(place, primary)
+        await group.open(lost)  # Who connects makes the others look at their files.
+        now = await until_metric(address, "fusee_tls_reloads_total", 1, result="ok")
+
+    expiry = "fusee_tls_certificate_expiry_timestamp_seconds"
+    assert now.get(expiry) - first.get(expiry) >= 87 * 86_400

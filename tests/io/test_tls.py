@@ -113,7 +113,7 @@ def test_a_bad_renewal_leaves_the_old_certificate_in_use(authority, tmp_path, sp
     with pytest.raises(TlsRefused):
         tls.reload()
     assert tls.calling is calling
-    assert tls.reloads == {"rejected": 1}
+    assert tls.reloads == {"rejected": 1, "ok": 0}
 
 
 def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path, caplog):

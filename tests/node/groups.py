@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from heapq import heappop, heappush
-from itertools import count
+from itertools import count, permutations
 
 from fusee.base.ids import ShardId
 from fusee.engine.commitlog import Leading
@@ -147,6 +147,11 @@ class Group:
                 desk.node.on_message(sender, message)
 
         self.times.later(NET_NS, arrive)
+
+    def connect(self) -> None:
+        """Tell each node of a connection to each other one; messages arrive without that, too."""
+        for slot, other in permutations(range(len(self.desks)), 2):
+            self.desks[slot].node.on_connected(other)
 
     def isolate(self, slot: int) -> None:
         """Let nothing pass to or from a member."""

@@ -2,35 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
-from msgspec.structs import replace
 
 from fusee.admin.candidates import candidates_of, loss_of
 from fusee.admin.judgement import judge
-from fusee.node.handover_line import HandoverLine
-from fusee.node.member_desk import MemberDesk
-from fusee.wire.operators import AskStanding, PeerStanding, Standing
+from fusee.wire.operators import PeerStanding
 from tests.node.groups import Group
+from tests.node.looks import look
 from tests.support.standings import heard, standing
-from tests.wire.groups import replica
-
-
-def look(group):
-    """The group as `fusee cluster status` sees it."""
-    asked = []
-    for slot in range(3):
-        node = group.desks[slot].node
-        own = node.replica.state.table.members[slot]
-        me = replace(replica("abc"[slot]), incarnation=own.incarnation, own=own)
-        desk = MemberDesk(me, node, HandoverLine(node, lambda _: None, lambda _: None))
-        said = asyncio.run(desk.answer(AskStanding()))
-        assert isinstance(said, Standing)
-        asked.append(heard(said))
-    view = judge(asked)
-    assert view is not None
-    return view
 
 
 def may_be_lost(view):

@@ -92,16 +92,18 @@ class Replicas:
         health: dict[str, str] | None = None,
         timing: Timing = PATIENT,
     ) -> None:
-        """`health` is where each answers probes, if any does."""
+        """`health` is where each answers probes. Certificates in `directories`/tls are used."""
         self.engines: dict[str, Engine] = {}
         self.addresses = addresses
         self.health = health or {}
+        certificates = directories / "tls"
+        self._certificates = certificates if certificates.exists() else None
         self._directories = directories
         self._workflows = list(workflows)
         self._timing = timing
 
     async def open(self, name: str) -> Engine:
-        cluster = Cluster(name, self.addresses)
+        cluster = Cluster(name, self.addresses, certificates=self._certificates)
         around, opening = Surroundings(timing=self._timing), Opening()
         engine = Engine(
             partial(assemble_member, self._directories / name, cluster, around, opening),

@@ -1,0 +1,65 @@
+"""Reading a scrape as Prometheus does. As a program it prints one that has every metric."""
+
+from __future__ import annotations
+
+import sys
+
+from msgspec.structs import replace
+from prometheus_client.parser import text_string_to_metric_families
+
+from fusee.admin.health import Certificate, Vitals
+from fusee.admin.health_pages import page_of
+from tests.node.groups import Group
+from tests.node.looks import vitals
+
+
+class Scrape:
+    """The samples of one answer."""
+
+    def __init__(self, text: str) -> None:
+        families = text_string_to_metric_families(text)
+        self.samples = [sample for family in families for sample in family.samples]
+
+    @property
+    def names(self) -> set[str]:
+        return {sample.name for sample in self.samples}
+
+    def get(self, name: str, **labels: str) -> float | None:
+        """Return the value of the one sample with these labels, None where there is none."""
+        found = [
+            one.value
+            for one in self.samples
+            if one.name == name and labels.items() <= one.labels.items()
+        ]
+        assert len(found) <= 1, found
+        return found[0] if found else None
+
+    def words(self, name: str, label: str, **labels: str) -> set[str]:
+        """Return the values of a label whose samples are 1."""
+        return {
+            one.labels[label]
+            for one in self.samples
+            if one.name == name and one.value == 1 and labels.items() <= one.labels.items()
+        }
+
+
+def scrape(of: Vitals) -> Scrape:
+    page = page_of("metrics", "", of)
+    assert page.code == 200
+    return Scrape(page.body.decode())
+
+
+def knowing_everything() -> Vitals:
+    """A primary to which all has happened that has a metric."""
+    group = Group()
+    slot = group.primary().slot
+    group.times.run(2_000)
+    found = vitals(group, slot)
+    assert found.status is not None
+    learner = replace(found.status.peers[0], lag=3)
+    status = replace(found.status, repaired_at_us=1, learners=(learner,), refused={"no TLS": 1})
+    return replace(found, status=status, certificate=Certificate(2e9, {"ok": 0, "rejected": 0}))
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(page_of("metrics", "", knowing_everything()).body)

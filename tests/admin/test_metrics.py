@@ -1,0 +1,242 @@
+"""Metrics say what `fusee cluster status` says, and nothing that a replica does not know."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from msgspec.structs import fields, replace
+
+from fusee.admin.group_view import GroupView, Part, ReasonCode, ReplicaView
+from fusee.admin.health import Stage, Vitals
+from fusee.admin.metrics import CATALOGUE
+from tests.admin.scrapes import knowing_everything, scrape
+from tests.admin.test_health import vitals_of
+from tests.node.groups import Group
+from tests.node.looks import look, vitals
+
+ROOT = Path(__file__).parents[2]
+NAMES = {metric.name for metric in CATALOGUE}
+OF_WHO_ASKS = None
+"""What only the one who asks all replicas knows; Prometheus has `up`, `instance` and its times."""
+
+OF_A_REPLICA = {
+    "slot": "fusee_replica_info",
+    "name": "fusee_replica_info",
+    "role": "fusee_replica_is_primary",
+    "status": "fusee_replica_status",
+    "view": "fusee_replica_view",
+    "durable_op": "fusee_log_durable_op",
+    "commit_op": "fusee_log_commit_op",
+    "lag_ops": "fusee_replication_lag_ops",
+    "lag_bytes": "fusee_replication_lag_bytes",
+    "lag_ms": "fusee_replication_lag_seconds",
+    "version": "fusee_build_info",
+    "clock_ms": "fusee_clock_offset_seconds",
+    "repaired": "fusee_repair_operations_total",
+    "repaired_ago_ms": "fusee_repair_timestamp_seconds",
+    "flags": "fusee_replica_flag",
+    "trouble": "fusee_peer_flag",
+    "last_known": "fusee_peer_silence_seconds",
+    "refused": "fusee_connections_refused_total",
+    "silence_ms": "fusee_silence_timeout_seconds",
+    "quorum_ms": "fusee_quorum_timeout_seconds",
+} | dict.fromkeys(("address", "incarnation", "rtt_us", "text"), OF_WHO_ASKS)
+OF_A_GROUP = {
+    "cluster": "fusee_replica_info",
+    "group_id": "fusee_replica_info",
+    "state": "fusee_replica_has_primary",
+    "epoch": "fusee_group_epoch",
+    "quorum": "fusee_quorum_replicas",
+    "spare": "fusee_quorum_margin_replicas",
+    "primary": "fusee_view_begun_timestamp_seconds",
+    "last_primary": "fusee_replica_view",
+    "confirmed_op": "fusee_log_commit_op",
+    "commit_op": "fusee_log_commit_op",
+    "replicas": "fusee_group_replicas",
+    "newcomers": "fusee_learner_lag_ops",
+} | dict.fromkeys(
+    ("reasons", "answering", "seen_at_us", "seen_through", "strays", "planned"), OF_WHO_ASKS
+)
+REASONS = {
+    ReasonCode.REPLICA_UNREACHABLE: ("fusee_peer_connected", {}),
+    ReasonCode.REPLICA_BLANK: ("fusee_replica_status", {"status": "blank"}),
+    ReasonCode.REPLICA_SET_BACK: ("fusee_peer_flag", {"flag": "set_back"}),
+    ReasonCode.REPLICA_NOT_NORMAL: ("fusee_replica_status", {"status": "normal"}),
+    ReasonCode.REPLICA_REPAIRING: ("fusee_replica_flag", {"flag": "repairing"}),
+    ReasonCode.REPLICA_IN_OTHER_VIEW: ("fusee_replica_view", {}),
+    ReasonCode.REPLICA_CUT_OFF: ("fusee_peer_flag", {"flag": "cut_off"}),
+    ReasonCode.REPLICA_BEHIND: ("fusee_peer_flag", {"flag": "behind"}),
+    ReasonCode.STORES_DIFFER: ("fusee_replica_flag", {"flag": "disputed"}),
+    ReasonCode.DISK_FULL: ("fusee_replica_flag", {"flag": "full"}),
+    ReasonCode.STORE_STUCK: ("fusee_replica_flag", {"flag": "store_stuck"}),
+    ReasonCode.CLOCK_APART: ("fusee_clock_offset_seconds", {}),
+    ReasonCode.NOT_INITIALISED: ("fusee_health_check", {"check": "founded"}),
+    ReasonCode.NO_QUORUM: ("fusee_replica_has_primary", {}),
+    ReasonCode.NO_PRIMARY: ("fusee_replica_has_primary", {}),
+    ReasonCode.UNDECIDED: ("fusee_replica_flag", {"flag": "undecided"}),
+    ReasonCode.TWO_PRIMARIES: ("fusee_replica_is_primary", {}),
+}
+
+
+def test_all_that_cluster_status_says_has_its_metric():
+    everything = scrape(knowing_everything())
+
+    assert everything.names == NAMES
+    assert set(OF_A_REPLICA) == {field.name for field in fields(ReplicaView)}
+    assert set(OF_A_GROUP) == {field.name for field in fields(GroupView)}
+    assert {*OF_A_REPLICA.values(), *OF_A_GROUP.values()} - NAMES == {OF_WHO_ASKS}
+    assert set(REASONS) == set(ReasonCode)
+    for name, labels in REASONS.values():
+        series = [one.labels.items() for one in everything.samples if one.name == name]
+        assert any(labels.items() <= found for found in series), (name, labels)
+
+
+def calm(group, primary):
+    """Nothing happens."""
+
+
+def with_a_deaf_backup(group, primary):
+    group.cut.add((primary.slot, (primary.slot + 1) % 3))
+
+
+def with_a_stuck_store(group, primary):
+    group.desks[(primary.slot + 1) % 3].node.passing.note_stuck(True)
+
+
+def with_another_primary(group, primary):
+    primary.node.hand_over(None)
+
+
+@pytest.mark.parametrize(
+    "befall", [calm, with_a_deaf_backup, with_a_stuck_store, with_another_primary]
+)
+def test_metrics_and_cluster_status_agree(befall):
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    group.times.run(30)
+    primary.append(b"before")
+    group.times.run(30)
+    befall(group, primary)
+    group.times.run(100)
+    group.primary().append(b"after")
+    group.times.run(2_100)
+
+    view = look(group)
+    scrapes = [scrape(vitals(group, slot)) for slot in range(3)]
+    leader = scrapes[view.primary.slot]
+    assert leader.get("fusee_quorum_margin_replicas") == view.spare
+    assert leader.get("fusee_view_begun_timestamp_seconds") == view.primary.since_us / 1e6
+    for replica, own in zip(view.replicas, scrapes, strict=True):
+        assert own.get("fusee_replica_is_primary") == (replica.role is Part.PRIMARY)
+        assert own.words("fusee_replica_status", "status") == {replica.status}
+        said_of_it = leader.words("fusee_peer_flag", "flag", peer=replica.name)
+        assert own.words("fusee_replica_flag", "flag") | said_of_it == set(replica.flags)
+        for field in ("view", "durable_op", "commit_op", "repaired"):
+            assert own.get(OF_A_REPLICA[field]) == getattr(replica, field), field
+        for field in ("silence_ms", "quorum_ms"):
+            assert round(own.get(OF_A_REPLICA[field]) * 1000) == getattr(replica, field), field
+        for field, unit in (("lag_ops", 1), ("lag_bytes", 1), ("lag_ms", 1000), ("clock_ms", 1000)):
+            value = leader.get(OF_A_REPLICA[field], peer=replica.name)
+            assert (value and round(value * unit)) == getattr(replica, field), field
+        assert (own.get("fusee_group_replicas"), own.get("fusee_quorum_replicas")) == (3, 2)
+
+
+def test_a_backup_has_no_sample_of_what_only_the_primary_knows():
+    group = Group()
+    backup = (group.primary().slot + 1) % 3
+    group.times.run(2_000)
+
+    found = scrape(vitals(group, backup))
+
+    only = {metric.name for metric in CATALOGUE if metric.help.endswith(". Of the primary only.")}
+    assert len(only) > 3
+    assert not found.names & only
+    assert found.get("fusee_replica_has_primary") == 1
+
+
+def test_a_primary_that_is_cut_off_claims_nothing_and_the_view_change_is_counted():
+    group = Group()
+    group.connect()
+    old = group.primary().slot
+    group.times.run(30)
+    group.isolate(old)
+    new = group.primary(but=old).slot
+    group.times.run(2_100)
+
+    deposed, successor = scrape(vitals(group, old)), scrape(vitals(group, new))
+
+    assert deposed.get("fusee_replica_is_primary") == 0
+    assert deposed.get("fusee_replica_has_primary") == 0
+    assert deposed.get("fusee_quorum_margin_replicas") is None
+    assert successor.get("fusee_quorum_margin_replicas") == 0
+    assert successor.get("fusee_view_changes_total", reason="silence") == 1
+    assert successor.get("fusee_view_changes_total", reason="handover") == 0
+
+
+@pytest.mark.parametrize(
+    ("of", "status", "leads"),
+    [
+        (Vitals(stage=Stage.OPENING), "recovering", 0),
+        (Vitals(stage=Stage.BLANK), "blank", 0),
+        (Vitals(stage=Stage.OPEN), "normal", 1),
+        (Vitals(stage=Stage.OPEN, stopped="OSError(5)"), "stopped", 0),
+    ],
+)
+def test_an_engine_without_a_group_says_how_it_is(of, status, leads):
+    found = scrape(of)
+
+    assert found.words("fusee_replica_status", "status") == {status}
+    assert found.get("fusee_replica_is_primary") == found.get("fusee_replica_has_primary") == leads
+
+
+@given(vitals_of)
+def test_whatever_a_replica_is_in_each_series_comes_once_and_names_it(of):
+    found = scrape(replace(of, cluster='or"ders\n', replica="a"))
+
+    series = [(one.name, *sorted(one.labels.items())) for one in found.samples]
+    assert len(set(series)) == len(series)
+    assert {(one.labels["cluster"], one.labels["replica"]) for one in found.samples} == {
+        ('or"ders\n', "a")
+    }
+
+
+WITHOUT_THE_EXTRA = """
+import sys
+sys.modules["prometheus_client"] = None
+from fusee.admin.health import Stage, Vitals
+from fusee.admin.health_pages import page_of
+for name in ("livez", "metrics"):
+    page = page_of(name, "", Vitals(stage=Stage.OPEN))
+    print(page.code, page.body.decode().splitlines()[0])
+"""
+
+
+@pytest.mark.real
+def test_without_the_extra_probes_answer_and_metrics_say_what_to_install():
+    said = subprocess.check_output([sys.executable, "-c", WITHOUT_THE_EXTRA], cwd=ROOT, text=True)
+
+    assert said.splitlines() == [
+        "200 [+]loop ok",
+        "501 metrics need prometheus-client: pip install 'fusee[server]'",
+    ]
+
+
+def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
+    page = (ROOT / "docs/metrics.md").read_text()
+    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
+    everything = scrape(knowing_everything())
+
+    assert set(re.findall(r"^\| `(fusee_\w+)`", page, re.M)) == NAMES
+    assert set(re.findall(r"fusee_\w+", rules + page)) <= NAMES
+    assert set(re.findall(r"^\| (Fusee\w+)", page, re.M)) == set(re.findall(r"alert: (\w+)", rules))
+    selectors = re.findall(r'(fusee_\w+)\{(\w+)=~?"([^"]+)"', rules)
+    assert selectors
+    for name, label, words in selectors:
+        known = {one.labels[label] for one in everything.samples if one.name == name}
+        assert set(words.split("|")) <= known, name

@@ -1,0 +1,48 @@
+"""What people see of a group in virtual time: by `fusee cluster status`, and by its probes."""
+
+from __future__ import annotations
+
+import asyncio
+
+from msgspec.structs import replace
+
+from fusee.admin.group_view import GroupView
+from fusee.admin.health import Stage, Vitals
+from fusee.admin.judgement import judge
+from fusee.node.handover_line import HandoverLine
+from fusee.node.member_desk import MemberDesk
+from fusee.wire.operators import AskStanding, Standing
+from tests.node.groups import Group
+from tests.support.standings import heard
+from tests.wire.groups import replica
+
+
+def look(group: Group) -> GroupView:
+    """The group as `fusee cluster status` sees it."""
+    asked = []
+    for slot in range(3):
+        node = group.desks[slot].node
+        own = node.replica.state.table.members[slot]
+        me = replace(replica("abc"[slot]), incarnation=own.incarnation, own=own)
+        desk = MemberDesk(me, node, HandoverLine(node, lambda _: None, lambda _: None))
+        said = asyncio.run(desk.answer(AskStanding()))
+        assert isinstance(said, Standing)
+        asked.append(heard(said))
+    view = judge(asked)
+    assert view is not None
+    return view
+
+
+def vitals(group: Group, slot: int) -> Vitals:
+    """One replica as its probes see it, if its engine keeps up with its node."""
+    node = group.desks[slot].node
+    status = node.watched.status()
+    return Vitals(
+        stage=Stage.OPEN,
+        replica=node.replica.state.table.members[slot].name,
+        cluster="orders",
+        status=status,
+        leads=status.is_leading,
+        has_quorum=node.may_act[1] > group.times.now_ns,
+        lag_ms=0.0,
+    )
