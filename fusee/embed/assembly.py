@@ -74,10 +74,6 @@ CLOCK_BEHIND_S = 5.0
 """How far a clock may be set back without a word."""
 
 
-def _leave_gil() -> None:
-    """No thread waits for the GIL, or it is a node's, which gets it in time (`io.switching`)."""
-
-
 @dataclass(slots=True)
 class Opening:
     """How far the opening of an engine has come, for who asks meanwhile, from any thread."""
@@ -125,8 +121,9 @@ class Assembly:
     device: Device | None = None
     submitter: Submitter | None = None
     log: FileLog | None = None
-    yield_gil: Callable[[], None] = _leave_gil
-    """Lets the thread that writes or replicates run; called after each turn while it is busy."""
+    yield_gil: Callable[[], None] | None = None
+    """Lets the thread that writes run; called after each turn while it is busy. None where no
+    thread waits for the GIL, or only a node's, which gets it in time (`io.switching`)."""
     membership: Membership | None = None
     """None where nobody else can lead."""
 

@@ -37,7 +37,7 @@ class Pump:
         core: Core,
         node: EngineNode,
         *,
-        yield_gil: Callable[[], None],
+        yield_gil: Callable[[], None] | None,
         seal_delay_s: float,
         clock_look_s: float,
         turns_max: int,
@@ -121,14 +121,14 @@ class Pump:
 
     def _turn(self, turns_max: int) -> int:
         """Run ready turns; each leaves its run's loop current, which ends here."""
-        core = self._core
+        core, yield_gil = self._core, self._yield_gil
         try:
-            if not self._node.busy:
+            if yield_gil is None or not self._node.busy:
                 return run_turns(core, turns_max)
             turns = 0
             while turns < turns_max and run_turns(core, 1):
                 turns += 1
-                self._yield_gil()
+                yield_gil()
             return turns
         finally:
             _set_running_loop(self._loop)
