@@ -15,6 +15,7 @@ from fusee.base.errors import EngineStopped
 from fusee.embed.assembly import Assemble, Assembly
 from fusee.embed.client import Client
 from fusee.embed.filing import Filing
+from fusee.embed.gathering import Gathering
 from fusee.embed.last_flush import flush_rest
 from fusee.embed.marking import Marking
 from fusee.embed.owner import serve
@@ -241,6 +242,7 @@ class Life:
             self.core,
             assembly.node,
             yield_gil=assembly.yield_gil,
+            gathering=None if assembly.membership is None else Gathering(surroundings.clock),
             seal_delay_s=assembly.seal_delay_s,
             clock_look_s=surroundings.clock_look_s,
             turns_max=surroundings.turns_max,

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.embed.engine_node import EngineNode
+    from fusee.embed.gathering import Gathering
     from fusee.engine.core import Core
 
 _NO_PLACE_DELAY_S = 1.0
@@ -38,6 +39,7 @@ class Pump:
         node: EngineNode,
         *,
         yield_gil: Callable[[], None] | None,
+        gathering: Gathering | None,
         seal_delay_s: float,
         clock_look_s: float,
         turns_max: int,
@@ -49,6 +51,7 @@ class Pump:
         self._core = core
         self._node = node
         self._yield_gil = yield_gil
+        self._gathering = gathering
         self._seal_delay_s = seal_delay_s
         self._clock_look_s = clock_look_s
         self.turns_max = turns_max
@@ -107,6 +110,8 @@ class Pump:
                     core.start(core.starting.popleft())
                 if ready and turns_left > 0:
                     continue  # What read-only steps brought may share this flush.
+            if self._gathering is not None and self._gathers(self._gathering, turns_left):
+                break
             flushed = node.flush()
             if not is_instant or turns_left <= 0 or core.draining or not (ready or flushed):
                 break
@@ -118,6 +123,12 @@ class Pump:
         elif not is_instant and self._seal is None:
             self._arm_seal(self._seal_delay_s)
         self._on_turned()
+
+    def _gathers(self, gathering: Gathering, turns_left: int) -> bool:
+        """Turns that cannot run now are not waited for."""
+        core = self._core
+        turns_ahead = 0 if core.draining or self._node.is_full else len(core.ready)
+        return gathering.goes_on(self.turns_max - turns_left, turns_ahead)
 
     def _turn(self, turns_max: int) -> int:
         """Run ready turns; each leaves its run's loop current, which ends here."""
