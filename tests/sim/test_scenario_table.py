@@ -25,15 +25,11 @@ def test_every_row_is_there():
 
 
 @pytest.mark.parametrize("number", SCENARIOS)
-def test_a_row_names_a_scenario_and_the_bug_that_it_catches_or_what_it_waits_for(number):
+def test_a_row_names_a_scenario_and_the_bug_that_it_catches(number):
     scenario, bug = SCENARIOS[number]
 
-    if scenario.startswith("*"):
-        assert scenario.startswith("*waits for ")
-        assert not bug
-    else:
-        assert scenario in sim.scenarios.names()
-        assert sim.bugs.load(bug).scenario == scenario
+    assert scenario in sim.scenarios.names()
+    assert sim.bugs.load(bug).scenario == scenario
 
 
 def test_every_rule_is_there():
