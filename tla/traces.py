@@ -98,10 +98,7 @@ class Transcript(Checkers):
 
     def _project(self, member: Member, last: Seen) -> Seen:
         state, disk = member.state, member.disk
-        # I-3: a bracket that is complete is in force, whatever the superblock says.
-        bracket_view = disk.bracket[0]
-        log_view = max(disk.log_view, bracket_view if bracket_view <= disk.view else 0)
-        view = disk.view
+        view, log_view = disk.view, disk.log_view_in_force
         if log_view == view < state.view and member.slot == view % MEMBERS:
             view += 1  # it will not lead that view again, whether this is on disk or not.
         if state.writing is not None and not state.is_normal:

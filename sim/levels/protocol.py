@@ -14,7 +14,7 @@ from fusee.testing.outcome import SeedOutcome, Verdict
 from fusee.testing.seeds import stream
 from fusee.vr.choice import Diverged
 from sim.judging import judge
-from sim.protocol.checkers import Broken
+from sim.protocol.broken import Broken
 from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.plan import draw_plan
 from sim.protocol.world import World

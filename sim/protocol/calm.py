@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from sim.protocol.checkers import Broken
+from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:
     from sim.protocol.member import Member

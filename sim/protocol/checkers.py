@@ -1,10 +1,10 @@
 """What must hold of a group, whatever happens: the invariants of docs/internals/replication.md.
 
-J1 one batch is decided per op     J3 promises never go back        J6 equal log views, equal logs
-J2 what was acknowledged stays     J4 one primary, one batch a view J7 an ack tells the truth
+J1 one batch is decided per op     J3 promises never go back        J7 an ack tells the truth
+J2 what was acknowledged stays     J4 one primary, one batch a view
 J11 an answer knows of everything that was acknowledged before its question
 J13 the group time of a batch is never behind that of the batch before it
-J14 (a healthy group keeps its view) is in `calm`.
+What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.batch import BatchKind
+from fusee.log.superblock import BatchId
 from fusee.vr.messages import NOTHING
+from fusee.vr.state import ReplicaStatus
+from sim.protocol.broken import Broken
+from sim.protocol.logs import Logs
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -21,8 +25,8 @@ if TYPE_CHECKING:
     from sim.protocol.member import Member
 
 
-class Broken(Exception):
-    """A promise is broken; the text is the violation."""
+_Seen = tuple[int, int, int, int, int, int, int, ReplicaStatus]
+"""Life and generation of the log first; then all else of a member that seldom changes."""
 
 
 class Checkers:
@@ -38,8 +42,11 @@ class Checkers:
         self.answers = 0
         self.owed: set[str] = set()
         """Kinds of duties that members had."""
+        self._logs = Logs()
+        self._seen: dict[int, _Seen] = {}
         self._commit_op: dict[tuple[int, int], int] = {}
-        self._views: dict[int, tuple[int, int]] = {}
+        self._promised: dict[int, tuple[int, int, int]] = {}
+        """Epoch, view and log view that a member may have shown to others."""
         self._anew: set[int] = set()
         """Whose directory is not what it was."""
         self._primaries: dict[tuple[int, int], int] = {}
@@ -67,7 +74,7 @@ class Checkers:
 
     def begins_anew(self, slot: int) -> None:
         """The directory of a slot is another one now, and has promised nothing."""
-        self._views.pop(slot, None)
+        self._promised.pop(slot, None)
         self._anew.add(slot)
 
     def barred(self, member: Member, fault: str) -> None:
@@ -77,18 +84,28 @@ class Checkers:
 
     def looked_at(self, member: Member) -> None:
         """Look at a member after it has handled an input."""
-        if not member.is_up:
+        if member.replica is None:
             return
-        state = member.state
-        disk = member.disk
-        views = self._views.get(member.slot, (0, 0))
-        if disk.view < views[0] or disk.log_view < views[1]:
-            raise Broken(f"member {member.slot} went back from views {views} (J3)")
-        self._views[member.slot] = (disk.view, disk.log_view)
-        if state.is_normal and state.is_primary:
-            leader = self._primaries.setdefault((state.epoch, state.view), member.slot)
-            if leader != member.slot:
-                raise Broken(f"members {leader} and {member.slot} both lead view {state.view}")
+        state, disk = member.replica.state, member.disk
+        # This runs with every event, and most change nothing of it.
+        seen = (
+            member.life,
+            state.log_gen,
+            state.epoch,
+            state.view,
+            state.saved_view,
+            disk.view,
+            disk.log_view,
+            state.status,
+        )
+        last = self._seen.get(member.slot)
+        if seen != last:
+            self._seen[member.slot] = seen
+            self._logs.meet(member)
+            if last is not None and last[0] == member.life and last[1] != state.log_gen:
+                self._logs.installed(member)
+            self._keeps_promises(member)
+            self._leads_alone(member)
         key = (member.slot, member.life)
         before = self._commit_op.get(key, 0)
         if state.commit_op < before:
@@ -96,6 +113,30 @@ class Checkers:
         if state.commit_op > before:
             self._commit_op[key] = state.commit_op
             self._decide(member, before)
+
+    def _keeps_promises(self, member: Member) -> None:
+        """J3. An epoch is promised with the view that it is entered with (M-9)."""
+        state, disk = member.state, member.disk
+        epoch, view, log_view = self._promised.get(member.slot, (0, 0, 0))
+        if disk.view < view or disk.log_view < log_view:
+            raise Broken(f"member {member.slot} went back from views {view, log_view} (J3)")
+        if state.epoch < epoch:
+            raise Broken(f"member {member.slot} went back from epoch {epoch} (J3)")
+        if state.saved_view == state.view:
+            epoch = state.epoch
+        self._promised[member.slot] = (epoch, disk.view, disk.log_view)
+
+    def _leads_alone(self, member: Member) -> None:
+        """J4, and J2 where a view begins."""
+        state = member.state
+        if not (state.is_normal and state.is_primary):
+            return
+        leader = self._primaries.get((state.epoch, state.view))
+        if leader is None:
+            self._primaries[state.epoch, state.view] = member.slot
+            self._logs.begun(member)
+        elif leader != member.slot:
+            raise Broken(f"members {leader} and {member.slot} both lead view {state.view}")
 
     def _decide(self, member: Member, before: int) -> None:
         state, disk = member.state, member.disk
@@ -113,6 +154,8 @@ class Checkers:
             if op != len(self.decided) or prev != self.decided[op - 1]:
                 raise Broken(f"op {op}: what member {member.slot} decides is not the next (J1)")
             self.decided.append(found)
+            if op == state.commit_op:
+                self._logs.decided(member, BatchId(op, found), self._anew)
         if state.is_normal and state.is_primary:
             for op in range(before + 1, state.commit_op + 1):
                 self.acked[op] = self.decided[op]
@@ -148,7 +191,7 @@ class Checkers:
             raise Broken(f"member {member.slot} acknowledges op {message.durable.op} without it")
 
     def at_the_end(self, members: list[Member]) -> None:
-        """J2 and J6, once everything has converged."""
+        """J2 and J9, once everything has converged."""
         for member in members:
             disk = member.disk
             frames, stored = disk.frames, disk.store.applied

@@ -130,6 +130,20 @@ class MemberDisk:
         """Return which batch lies, or lay, at an op."""
         return _id(self.frames[op - 1].batch) if op else NOTHING
 
+    def names(self, batch: BatchId) -> bool:
+        """Whether a batch lies, or lay, in this log, in whatever condition."""
+        return batch.op <= len(self.frames) and self.id_at(batch.op) == batch
+
+    def doubts(self, op: int) -> bool:
+        """Whether the superblock says that the log may have held an op (S-11)."""
+        return self.unknown is not None and self.unknown.op <= op <= self.unknown.last_op
+
+    @property
+    def log_view_in_force(self) -> int:
+        """A bracket that is complete brings its log view, before the superblock does (I-3)."""
+        view = self.bracket[0]
+        return view if self.log_view < view <= self.view else self.log_view
+
     @property
     def base_op(self) -> int:
         """The log begins behind this op."""
@@ -171,7 +185,7 @@ class MemberDisk:
             found = ((wanted, self.whole(wanted.op)) for wanted in asked.wanted)
             return [batch for wanted, batch in found if batch and batch.hash == wanted.hash]
         after = asked.after
-        if self.id_at(min(after.op, len(self.frames))) != after:
+        if not self.names(after):
             return []
         return fitting(self.whole(op) for op in range(asked.after.op + 1, asked.until_op + 1))
 
@@ -208,9 +222,8 @@ class MemberDisk:
         self.lives = (*self.lives, life)
         self.staged = (NOTHING, [])
         self.checkpoint = max(self.checkpoint, self.store.applied, key=lambda known: known.op)
-        view, start = self.bracket
-        if self.log_view < view <= self.view:
-            self.log_view, self.vouch, self.unknown = view, start, None
+        if self.log_view < self.log_view_in_force:
+            (self.log_view, self.vouch), self.unknown = self.bracket, None
         last = len(self.frames)
         if last and self.frames[-1].condition is Condition.UNREADABLE:
             self.frames.pop()

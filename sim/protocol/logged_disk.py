@@ -20,7 +20,7 @@ from fusee.log.superblock import BatchId, Unknown
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Disk
 from fusee.vr.ready import Rewrite, Write
-from sim.protocol.checkers import Broken
+from sim.protocol.broken import Broken
 from sim.protocol.described import held_by, said_by
 from sim.protocol.disk import GROUP, TIMING, Condition, Frame, MemberDisk, beginning_of
 from sim.protocol.numbers import member_table

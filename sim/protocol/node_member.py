@@ -20,7 +20,7 @@ from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
 from fusee.vr.state import Limits
-from sim.protocol.checkers import Broken
+from sim.protocol.broken import Broken
 from sim.protocol.member import Member, Surrounding
 
 if TYPE_CHECKING:

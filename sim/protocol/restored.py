@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.seeds import stream
-from sim.protocol.checkers import Broken
+from sim.protocol.broken import Broken
 from sim.protocol.disk import Frame, MemberDisk
 
 if TYPE_CHECKING:

@@ -53,7 +53,6 @@ class GroupPlay:
         self.plan = draw_plan(0, frozenset())
         self.now_ns = STEP_NS
         self.trace = Trace()
-        self.checkers = Checkers()
         self.members: list[Member] = []
         self.sent: list[tuple[int, int, AnyMessage]] = []
         """Every message that was ever handed over: sender, receiver, message."""
@@ -73,6 +72,9 @@ class GroupPlay:
         `kept` is how many decided batches they keep in memory.
         """
         self.plan = replace(self.plan, members=members, window=8, kept=kept)
+        self.checkers = Checkers()
+        self._mail.clear()
+        self._writes.clear()
         make = self.member_class
         self.members = [make(self, slot, self.make_disk(slot)) for slot in range(members)]
         for member in self.members:

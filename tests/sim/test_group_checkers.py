@@ -1,0 +1,102 @@
+"""The checkers of a group are shown broken states, each at the moment at which it is to look."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from fusee.log.batch import build_batch
+from fusee.vr.messages import PrepareOk
+from sim.protocol.broken import Broken
+from sim.protocol.disk import GROUP, Frame
+from sim.scenarios.epoch_play import EpochPlay
+from sim.scenarios.group_play import GroupPlay
+
+
+def led(play: GroupPlay, batches: int = 2) -> tuple[int, int, int]:
+    """Return the primary and the backups of a group that has decided something."""
+    leader = play.lead()
+    play.decide(leader, batches)
+    first, second = play.others(leader)
+    return leader, first, second
+
+
+def other_than(frame: Frame) -> Frame:
+    batch = frame.batch
+    return Frame(build_batch(GROUP, 1, batch.view, batch.op, batch.prev, 0, 0, [(0, b"other")]))
+
+
+def test_a_batch_that_one_disk_holds_is_not_decided():
+    play = GroupPlay()
+    leader, backup, _ = led(play)
+    play.isolate(leader)
+    play.decide(leader)
+    lie = replace(play.said(backup, PrepareOk)[-1], durable=play.members[leader].disk.id_at(3))
+
+    with pytest.raises(Broken, match=r"decides op 3, and the disks of \[\d, \d\] lack it"):
+        play.members[leader].hear(backup, lie)
+
+
+def test_no_view_begins_without_what_was_decided_though_nothing_is_ordered_in_its_place():
+    play = GroupPlay()
+    witness = play.lose_witness()
+    del play.members[witness].disk.frames[1:]
+    for member in play.members:
+        if member.is_up:
+            member.state.remembered.clear()
+            member.state.acked = ()
+    play.mend()
+    play.start(witness)
+
+    with pytest.raises(Broken, match=r"begins view \d+ without op 2"):
+        play.lead()
+
+
+def test_a_log_that_is_installed_agrees_with_the_others_of_its_view():
+    play = GroupPlay()
+    leader, first, late = led(play)
+    play.isolate(late)
+    play.members[leader].hand_over(first)
+    play.lead(other_than=leader)
+    frames = play.members[leader].disk.frames
+    play.crash(leader)
+    frames[-1] = other_than(frames[-1])
+    play.mend()
+
+    with pytest.raises(Broken, match=f"op 2: the logs of members {late} and {leader} differ"):
+        play.pass_time(100)
+
+
+def test_a_log_that_is_taken_up_is_the_one_on_the_disk():
+    play = GroupPlay()
+    leader, first, _ = led(play)
+    frames = play.members[first].disk.frames
+    frames.append(frames[-1])
+    play.members[leader].hand_over(first)
+
+    with pytest.raises(Broken, match="its disk has another"):
+        play.pass_time(100)
+
+
+def test_a_member_does_not_come_back_in_an_earlier_epoch():
+    play = EpochPlay()
+    leader, stays, goes = led(play)
+    table = play.table
+    play.ask(leader, play.blank(goes))
+    play.turn(stays)
+    play.crash(stays)
+    play.members[stays].disk.table = table
+
+    with pytest.raises(Broken, match="went back from epoch 2"):
+        play.start(stays)
+
+
+def test_an_epoch_has_one_table():
+    play = GroupPlay()
+    _, backup, _ = led(play)
+    play.crash(backup)
+    disk = play.members[backup].disk
+    disk.table = replace(disk.table, start=disk.id_at(1))
+
+    with pytest.raises(Broken, match="another table for epoch 1"):
+        play.start(backup)
