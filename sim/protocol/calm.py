@@ -1,4 +1,4 @@
-"""A group that has come together stays as it is: nobody leaves a view without cause (J14)."""
+"""After its faults a group comes together in few views (J12), and keeps the last (J14)."""
 
 from __future__ import annotations
 
@@ -7,10 +7,32 @@ from typing import TYPE_CHECKING, Final
 from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from sim.protocol.member import Member
 
 CALM_NS: Final = 300_000_000
 """Two silences: who is wrongly taken for dead is deposed by then."""
+VIEWS_MAX: Final = 10
+"""Each of five members may be tried twice. Who is away or has to learn first costs one each."""
+
+
+class Gathering:
+    """Counts the views that anybody enters after the faults."""
+
+    def __init__(self) -> None:
+        self._before = 0
+
+    def begin(self, views: Collection[object]) -> None:
+        """The faults have ended, and these views were entered."""
+        self._before = len(views)
+
+    def count(self, views: Collection[object]) -> int:
+        """Return how many of these are new."""
+        count = len(views) - self._before
+        if count > VIEWS_MAX:
+            raise Broken(f"without a fault the group has gone through {count} views (J12)")
+        return count
 
 
 class Calm:

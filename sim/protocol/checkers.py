@@ -4,7 +4,7 @@ J1 one batch is decided per op     J3 promises never go back        J7 an ack te
 J2 what was acknowledged stays     J4 one primary, one batch a view
 J11 an answer knows of everything that was acknowledged before its question
 J13 the group time of a batch is never behind that of the batch before it
-What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`.
+What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`, J15 in `bounds`.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from fusee.log.batch import BatchKind
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import NOTHING
 from fusee.vr.state import ReplicaStatus
+from sim.protocol import bounds
 from sim.protocol.broken import Broken
 from sim.protocol.logs import Logs
 
@@ -42,6 +43,8 @@ class Checkers:
         self.answers = 0
         self.owed: set[str] = set()
         """Kinds of duties that members had."""
+        self.views: set[tuple[int, int]] = set()
+        """Epoch and view of all that anybody has entered."""
         self._logs = Logs()
         self._seen: dict[int, _Seen] = {}
         self._commit_op: dict[tuple[int, int], int] = {}
@@ -60,6 +63,7 @@ class Checkers:
 
     def proposed(self, member: Member, batch: Batch) -> None:
         """J4: in one view one batch is ordered for an op. J13: group time never goes back."""
+        bounds.check_ordered(member, batch)
         if batch.kind == BatchKind.EPOCH:
             self._ends[batch.hash] = batch.epoch
         if self._ends.get(batch.prev, -1) >= batch.epoch:
@@ -101,6 +105,7 @@ class Checkers:
         last = self._seen.get(member.slot)
         if seen != last:
             self._seen[member.slot] = seen
+            self.views.add((state.epoch, state.view))
             self._logs.meet(member)
             if last is not None and last[0] == member.life and last[1] != state.log_gen:
                 self._logs.installed(member)
@@ -113,6 +118,8 @@ class Checkers:
         if state.commit_op > before:
             self._commit_op[key] = state.commit_op
             self._decide(member, before)
+            if last is not None and last[0] == member.life:  # An opening brings what it has read.
+                bounds.check_memory(member)
 
     def _keeps_promises(self, member: Member) -> None:
         """J3. An epoch is promised with the view that it is entered with (M-9)."""

@@ -79,6 +79,8 @@ class MemberDisk:
     is_barred: bool = False
     checkpoint: Checkpoint = field(default_factory=Checkpoint)
     """What the superblock says of the run store."""
+    before_op: int = 0
+    """Op of the checkpoint that it named before that."""
     store: MemberStore = field(default_factory=MemberStore)
 
     def apply(self, duty: Duty) -> None:
@@ -110,6 +112,8 @@ class MemberDisk:
                 # While this was written the old store may have come as far; the log has the rest.
                 self.store.install(duty.checkpoint, self.checkpoint.op)
                 self._uncover(duty.checkpoint.op)
+            if duty.checkpoint.op != self.checkpoint.op:
+                self.before_op = min(self.checkpoint.op, duty.checkpoint.op)
             self.checkpoint = duty.checkpoint
             if not duty.is_awaited:
                 self.let_go(duty.floor_op)
@@ -125,6 +129,10 @@ class MemberDisk:
         """Let the log begin behind an op."""
         for frame in self.frames[:op]:
             frame.condition = Condition.GONE
+
+    def has_let_go(self, op: int) -> bool:
+        """Whether the log takes no room for what lies up to an op."""
+        return self.base_op >= op
 
     def id_at(self, op: int) -> BatchId:
         """Return which batch lies, or lay, at an op."""

@@ -15,7 +15,8 @@ from fusee.base.limits import BLOCK_SIZE, KIB, UNIT_SIZE
 from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory, read_superblock
 from fusee.io.member import open_member
-from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name
+from fusee.log.length import GO_AT_ONCE_MAX
+from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name, segment_number
 from fusee.log.superblock import BatchId, Unknown
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Disk
@@ -121,6 +122,14 @@ class LoggedDisk(MemberDisk):
 
     def let_go(self, op: int) -> None:
         """Only whole segments go: what is left tells the real log."""
+
+    def has_let_go(self, op: int) -> bool:
+        """Whether the first file is the last with which the log can begin; few go at a time."""
+        first = min(filter(None, map(segment_number, self._platters.names)))
+        is_late = any(start.op < op for start in self._log._content.starts)
+        return first == self._log.superblock.base.segment and (
+            not is_late or first > GO_AT_ONCE_MAX
+        )
 
     def _meet_damage(self, duty: Duty) -> None:
         """Let the real log know if a batch that comes to be mended has rotted anew meanwhile.

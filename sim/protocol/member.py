@@ -9,8 +9,9 @@ from fusee.node.scrubbing import Scrubbing
 from fusee.vr.messages import PrepareOk
 from fusee.vr.ready import Install, Keep, Ready
 from fusee.vr.replica import Replica
-from fusee.vr.state import Limits, ReplicaState
+from fusee.vr.state import ReplicaState
 from fusee.vr.store_duties import Made, Ruined
+from sim.protocol.bounds import check_queues
 from sim.protocol.disk import MemberDisk
 from sim.protocol.store import checkpoint_at
 
@@ -125,8 +126,7 @@ class Member:
         self.missed_ns = 0
         self._stored_op = self.disk.store.applied.op
         plan = self.world.plan
-        limits = Limits(window_batches=plan.window, kept_batches=plan.kept)
-        self.replica = Replica(self.disk.replica_state(self.slot, plan.members, limits))
+        self.replica = Replica(self.disk.replica_state(self.slot, plan.members, plan.limits))
         self._scrubbing = Scrubbing(self.disk, self.replica)
         self.meet()
         self._do(self.replica.on_recovered(self.now_ns))
@@ -160,6 +160,7 @@ class Member:
     def _tick(self, life: int) -> None:
         if life == self.life and self.is_up:
             self.world.later(self.world.tick_ns(), self._tick, life)
+            check_queues(self)
             self.tick()
 
     def tick(self) -> None:

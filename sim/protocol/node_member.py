@@ -19,7 +19,6 @@ from fusee.node.seat import Seat
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
-from fusee.vr.state import Limits
 from sim.protocol.broken import Broken
 from sim.protocol.member import Member, Surrounding
 
@@ -149,8 +148,7 @@ class NodeMember(Member):
         self._awaited = None
         self._leads = self._is_told = False
         plan, life = self.world.plan, _Life(self)
-        limits = Limits(window_batches=plan.window, kept_batches=plan.kept)
-        state = self.disk.replica_state(self.slot, plan.members, limits)
+        state = self.disk.replica_state(self.slot, plan.members, plan.limits)
         self.node = GroupNode(state, life, life, self._publish)
         self.replica = self.node.replica
         self.meet()

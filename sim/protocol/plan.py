@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.seeds import stream
+from fusee.vr.state import Limits
 
 if TYPE_CHECKING:
     from random import Random
@@ -41,6 +42,7 @@ class Plan:
     """Mean time between two batches that clients ask for."""
     window: int
     kept: int
+    lag: int
     loss: float
     duplicate: float
     delay_ns: int
@@ -62,6 +64,11 @@ class Plan:
     """How likely a batch is a mark, where run stores make a checkpoint."""
     wire: bool
     """Messages go through their encoding."""
+
+    @property
+    def limits(self) -> Limits:
+        """The bounds of each replica."""
+        return Limits(window_batches=self.window, lag_batches=self.lag, kept_batches=self.kept)
 
     def has(self, family: str) -> bool:
         """Whether the seed knows a family of faults."""
@@ -92,6 +99,7 @@ def draw_plan(seed: int, without: frozenset[str]) -> Plan:
         window=random.choice((2, 4, 16)),
         # Often fewer than others ask for.
         kept=int(_drawn(seed, "kept", 0, 4, 10_000)),
+        lag=int(_drawn(seed, "lag", 3, 256, 256)),
         loss=pick("loss", 0.02, 0.1, 0.3),
         duplicate=pick("duplicate", 0.02, 0.1, 0.3),
         delay_ns=int(pick("delay", 0.3, 2, 8, otherwise=0.1) * MS),

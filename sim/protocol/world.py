@@ -20,7 +20,8 @@ from fusee.vr.messages import (
     encode,
 )
 from fusee.vr.ready import Write
-from sim.protocol.calm import Calm
+from sim.protocol.bounds import left_over
+from sim.protocol.calm import Calm, Gathering
 from sim.protocol.checkers import Checkers
 from sim.protocol.connections import Connections
 from sim.protocol.decay import Decay
@@ -77,6 +78,7 @@ class World:
         self._asked = 0
         self._away: list[Member] = []
         self._calm = Calm()
+        self._gathering = Gathering()
         self.members = [
             Member(self, slot, make_disk and make_disk(slot)) for slot in range(plan.members)
         ]
@@ -157,12 +159,14 @@ class World:
                 parts.append(
                     f"{member.slot}: {state.status.value} view {state.view}/{state.log_view}"
                     f" head {state.head_op} durable {state.durable_op} commit {state.commit_op}"
+                    + "".join(f", keeps {what}" for what in left_over(member))
                 )
         return "; ".join(parts)
 
     def _make_peace(self) -> None:
         self.is_peace = True
         self._peace_ns = self.now_ns
+        self._gathering.begin(self.checkers.views)
         self._cut.clear()
         self.note("peace")
         self._away = self._fate.sample(self.members, self.plan.away)
@@ -174,6 +178,7 @@ class World:
                 self.later(MS, self._start, member)
 
     def _has_converged(self) -> bool:
+        self.counters["views-in-peace"] = self._gathering.count(self.checkers.views)
         if not self._are_together():
             return False
         if self._away:
@@ -183,7 +188,8 @@ class World:
                 self._start(member)
             self._away = []
             return False
-        return self._calm.has_lasted(self.now_ns, self.current())
+        members = self.current()
+        return self._calm.has_lasted(self.now_ns, members) and not any(map(left_over, members))
 
     def _are_together(self) -> bool:
         if self.operator is not None and not self.operator.is_done:

@@ -71,7 +71,7 @@ class GroupPlay:
 
         `kept` is how many decided batches they keep in memory.
         """
-        self.plan = replace(self.plan, members=members, window=8, kept=kept)
+        self.plan = replace(self.plan, members=members, window=8, lag=256, kept=kept)
         self.checkers = Checkers()
         self._mail.clear()
         self._writes.clear()

@@ -6,11 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.log.batch import build_batch
+from fusee.log.segment import segment_name
 from fusee.vr.messages import PrepareOk
+from sim.protocol.bounds import check_queues, left_over
 from sim.protocol.broken import Broken
+from sim.protocol.calm import VIEWS_MAX, Gathering
 from sim.protocol.disk import GROUP, Frame
+from sim.scenarios.checkpoint_play import CheckpointPlay
 from sim.scenarios.epoch_play import EpochPlay
-from sim.scenarios.group_play import GroupPlay
+from sim.scenarios.group_play import GroupPlay, LoggedPlay
 
 
 def led(play: GroupPlay, batches: int = 2) -> tuple[int, int, int]:
@@ -100,3 +104,48 @@ def test_an_epoch_has_one_table():
 
     with pytest.raises(Broken, match="another table for epoch 1"):
         play.start(backup)
+
+
+def test_no_more_batches_wait_for_the_one_before_than_a_window():
+    play = GroupPlay()
+    member = play.members[led(play)[1]]
+    batch = member.disk.frames[-1].batch
+    member.state.early.update(dict.fromkeys(range(4, 4 + play.plan.window), batch))
+    check_queues(member)
+    member.state.early[100] = batch
+
+    with pytest.raises(Broken, match="9 batches that are early"):
+        check_queues(member)
+    assert left_over(member) == ["early batches"]
+
+
+class LoggedCheckpoints(LoggedPlay, CheckpointPlay):
+    """Marks, and real logs that are let go of."""
+
+
+def test_a_file_of_the_log_that_nobody_needs_is_left_over():
+    play = LoggedCheckpoints()
+    leader, *_ = led(play, batches=40)
+    member = play.members[leader]
+    assert not member.disk.has_let_go(40)
+    for _ in range(2):
+        play.mark(leader)
+    play.pass_time(30)
+    assert left_over(member) == []
+
+    member.disk._platters.add(segment_name(1), bytearray())
+
+    assert left_over(member) == ["old log"]
+
+
+def test_a_group_without_faults_goes_through_few_views():
+    play, gathering = GroupPlay(), Gathering()
+    leader = play.lead()
+    gathering.begin(play.checkers.views)
+    for count in range(VIEWS_MAX + 1):
+        assert gathering.count(play.checkers.views) == count
+        play.members[leader].hand_over((leader + 1) % 3)
+        leader = play.lead(other_than=leader)
+
+    with pytest.raises(Broken, match=f"gone through {VIEWS_MAX + 1} views"):
+        gathering.count(play.checkers.views)

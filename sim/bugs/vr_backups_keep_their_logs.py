@@ -1,0 +1,8 @@
+DESCRIPTION = "A backup does not hear which checkpoint a quorum has, and keeps all its log (C-4)."
+MODULE = "fusee.vr.backup"
+FRAGMENT = """\
+    state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)
+"""
+INSTEAD = ""
+LEVEL = "protocol"
+SCENARIO = "backups_let_go_of_their_logs"
