@@ -9,37 +9,53 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.seeds import stream
-from sim.levels.protocol import MARKS, Options, outcome_of
+from sim.levels import protocol
+from sim.levels.protocol import Options, outcome_of
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.plan import FAMILIES, draw_plan
+from sim.protocol.platters import Platters, check_superblock
 from sim.protocol.world import FAULTS_END_NS, PEACE_NS, World
 
 if TYPE_CHECKING:
     from fusee.testing.outcome import SeedOutcome
+    from sim.protocol.plan import Plan
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "group"
-WORK: Final = {"decided": 10, "messages": 300, "reads": 5}
+WORK: Final = {"decided": 10, "messages": 300, "reads": 5, "trials": 1}
+_NOT_HERE: Final = ("members:", "set-back:")
+MARKS: Final = (*(m for m in protocol.MARKS if not m.startswith(_NOT_HERE)), "rot:superblock")
+
+
+class GroupWorld(World):
+    """A world whose members have real logs."""
+
+    def __init__(self, seed: int, plan: Plan) -> None:
+        self._disks = [
+            LoggedDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
+            for slot in range(plan.members)
+        ]
+        super().__init__(seed, plan, self._disks.__getitem__)
+        self._platters = Platters(self, self._disks, seed)
+
+    def run(self) -> None:
+        """Let the group come together, with all copies of its superblocks."""
+        self._platters.start()
+        self.at(FAULTS_END_NS + PEACE_NS // 3, self._decide_by_hand)
+        super().run()
+        for slot, disk in enumerate(self._disks):
+            check_superblock(disk.platters, slot)
+
+    def _decide_by_hand(self) -> None:
+        """Be the operator whom a group rightly waits for (V-14): old damage has added a doubt to
+        the one copy of a batch that a seed may damage."""
+        for member in self.members:
+            batch = member.state.undecided if member.is_up else None
+            if batch is not None and any(batch.op in disk.littered_ops for disk in self._disks):
+                member.give_up(batch)
 
 
 def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
-    plan = draw_plan(seed, options.without)
-
-    disks = [
-        LoggedDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
-        for slot in range(plan.members)
-    ]
-    world = World(seed, plan, disks.__getitem__)
-    world.at(FAULTS_END_NS + PEACE_NS // 3, _decide_by_hand, world, disks)
-    return outcome_of(seed, world)
-
-
-def _decide_by_hand(world: World, disks: list[LoggedDisk]) -> None:
-    """Be the operator whom a group rightly waits for (V-14): old damage has added a doubt to the
-    one copy of a batch that a seed may damage."""
-    for member in world.members:
-        batch = member.state.undecided if member.is_up else None
-        if batch is not None and any(batch.op in disk.littered_ops for disk in disks):
-            member.give_up(batch)
+    return outcome_of(seed, GroupWorld(seed, draw_plan(seed, options.without)))

@@ -8,7 +8,7 @@ promise and every answer.
 from __future__ import annotations
 
 from contextlib import suppress
-from copy import deepcopy
+from copy import copy, deepcopy
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE, KIB, UNIT_SIZE
@@ -78,11 +78,11 @@ class LoggedDisk(MemberDisk):
         self._said_op = 0
         self.littered_ops: set[int] = set()
         """Those that it came to doubt by old damage where its log ended, and by no new fault."""
-        self._platters = platters or Disk()
+        self.platters = platters or Disk()
         if platters is None:
             new = new_member(Founded(GROUP), member_table(members), slot)
-            format_directory(SimDevice(self._platters), new, now_us=0)
-        self._open(self._platters)
+            format_directory(SimDevice(self.platters), new, now_us=0)
+        self._open(self.platters)
         superblock = self._opened.superblock
         self.view, self.log_view = superblock.view, superblock.log_view
         self.vouch, self.unknown = superblock.vouch, superblock.unknown
@@ -125,7 +125,7 @@ class LoggedDisk(MemberDisk):
 
     def has_let_go(self, op: int) -> bool:
         """Whether the first file is the last with which the log can begin; few go at a time."""
-        first = min(filter(None, map(segment_number, self._platters.names)))
+        first = min(filter(None, map(segment_number, self.platters.names)))
         is_late = any(start.op < op for start in self._log._content.starts)
         return first == self._log.superblock.base.segment and (
             not is_late or first > GO_AT_ONCE_MAX
@@ -232,8 +232,8 @@ class LoggedDisk(MemberDisk):
 
     def _take(self, possible: list[MemberDisk]) -> None:
         """Let the model be what the bytes say, if it is possible."""
-        litter = _litter(self._platters)
-        self._open(self._platters.clone())
+        litter = _litter(self.platters)
+        self._open(self.platters.clone())
         found = said_by(self._opened)
         self._device.power_off()
         for disk in possible:
@@ -250,15 +250,22 @@ class LoggedDisk(MemberDisk):
 
     # ------------------------------------------------------------ the next life
 
+    def clone(self, random: Random) -> LoggedDisk:
+        """Return both disks as they are now, to be booted: what it changes is its own."""
+        other, model = copy(self), self._copy()
+        other.frames, other.store = model.frames, model.store
+        other.platters, other._random, other.littered_ops = self.platters.clone(), random, set()
+        return other
+
     def boot(self, life: bytes = b"") -> None:
         """Let both begin anew; power may be lost while the real one does."""
         self._listen()
         super().boot(life)
-        litter = _litter(self._platters)
+        litter = _litter(self.platters)
         if self._random.random() < 2 * self._upkeep:
             with suppress(PowerLost):
-                self._open(self._platters, self._random)
-        self._open(self._platters, life=life)
+                self._open(self.platters, self._random)
+        self._open(self.platters, life=life)
         found = said_by(self._opened)
         if not self._agrees(self, found, litter):
             should = held_by(self, self._opened.superblock.base.op)
@@ -289,11 +296,11 @@ class LoggedDisk(MemberDisk):
         place = self._log._content.log.place_of(op)
         assert place is not None
         name = segment_name(place.segment)
-        header = choose_header([self._platters.names[name].held(0, BLOCK_SIZE)])
+        header = choose_header([self.platters.names[name].held(0, BLOCK_SIZE)])
         older = b"".join(fill(header))[place.offset :]
         for unit in range(place.size_bytes // UNIT_SIZE):
             content = older[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE]
-            self._platters.lose(name, place.offset // UNIT_SIZE + unit, content)
+            self.platters.lose(name, place.offset // UNIT_SIZE + unit, content)
         self.frames[op - 1].condition = Condition.DAMAGED
 
     def replica_state(self, slot: int, members: int, limits: Limits) -> ReplicaState:
@@ -322,20 +329,20 @@ class LoggedDisk(MemberDisk):
         place = self._log._content.log.place_of(op)
         assert place is not None
         unit = place.offset // UNIT_SIZE
-        self._platters.garble(segment_name(place.segment), unit, self._random)
+        self.platters.garble(segment_name(place.segment), unit, self._random)
         self.frames[op - 1].condition = Condition.DAMAGED
 
     def make_unreadable(self, op: int) -> None:
         """Let the block with which a batch begins that is not the last frame be unreadable."""
         place = self._log._content.log.place_of(op)
         assert place is not None
-        self._platters.make_unreadable(segment_name(place.segment), place.offset // UNIT_SIZE)
+        self.platters.make_unreadable(segment_name(place.segment), place.offset // UNIT_SIZE)
         self.frames[op - 1].condition = Condition.DAMAGED
 
     def _damage(self, op: int, *, is_known: bool) -> None:
         log, random = self._log, self._random
         place = log._content.log.place_of(op)
-        superblock = read_superblock(SimDevice(self._platters))
+        superblock = read_superblock(SimDevice(self.platters))
         assert superblock is not None
         if place is None or superblock.log_gen != log._content.log_gen:
             return  # Damaged already, or of a log that nobody has spoken for: it would be dropped.
@@ -349,9 +356,9 @@ class LoggedDisk(MemberDisk):
         unit += place.offset // UNIT_SIZE
         name = segment_name(place.segment)
         if (is_last and is_known) or random.random() < 0.5:
-            self._platters.garble(name, unit, random)
+            self.platters.garble(name, unit, random)
         else:
-            self._platters.make_unreadable(name, unit)
+            self.platters.make_unreadable(name, unit)
         is_lost = is_last and not is_known
         self.frames[op - 1].condition = Condition.UNREADABLE if is_lost else Condition.DAMAGED
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
+from fusee.log import superblock
 from fusee.log.batch import build_batch
 from fusee.log.segment import segment_name
 from fusee.vr.messages import PrepareOk
@@ -12,6 +15,7 @@ from sim.protocol.bounds import check_queues, left_over
 from sim.protocol.broken import Broken
 from sim.protocol.calm import VIEWS_MAX, Gathering
 from sim.protocol.disk import GROUP, Frame
+from sim.protocol.platters import check_superblock
 from sim.scenarios.checkpoint_play import CheckpointPlay
 from sim.scenarios.epoch_play import EpochPlay
 from sim.scenarios.group_play import GroupPlay, LoggedPlay
@@ -133,7 +137,7 @@ def test_a_file_of_the_log_that_nobody_needs_is_left_over():
     play.pass_time(30)
     assert left_over(member) == []
 
-    member.disk._platters.add(segment_name(1), bytearray())
+    member.disk.platters.add(segment_name(1), bytearray())
 
     assert left_over(member) == ["old log"]
 
@@ -149,3 +153,31 @@ def test_a_group_without_faults_goes_through_few_views():
 
     with pytest.raises(Broken, match=f"gone through {VIEWS_MAX + 1} views"):
         gathering.count(play.checkers.views)
+
+
+def test_a_copy_of_a_disk_is_judged_and_its_member_does_not_notice():
+    play = LoggedPlay()
+    leader, backup, _ = led(play)
+    disk = play.members[backup].disk
+    earlier = disk.platters.clone()
+    disk.clone(Random(0)).boot()
+    play.decide(leader)
+    assert (disk.boots, len(disk.frames)) == (1, 3)
+
+    disk.platters.set_back(earlier)
+
+    with pytest.raises(Broken, match=r"2 batches.*and should say\n.*3 batches"):
+        disk.clone(Random(0)).boot()
+
+
+def test_a_damaged_copy_of_the_superblock_is_missed_until_an_opening_has_repaired_it():
+    play = LoggedPlay()
+    _, backup, _ = led(play)
+    platters = play.members[backup].disk.platters
+    platters.make_unreadable(superblock.FILE, 0)
+
+    with pytest.raises(Broken, match=r"copies \[0\] of its superblock"):
+        check_superblock(platters, backup)
+    play.crash(backup)
+    play.start(backup)
+    check_superblock(platters, backup)

@@ -23,6 +23,8 @@ def test_the_real_logs_of_members_do_what_the_modelled_disks_do():
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
     reached = {mark for outcome in outcomes for mark in outcome.marks}
     assert {"duty:Install", "duty:Stage", "duty:Rewrite", "start:unknown"} <= reached
+    assert "rot:superblock" in reached
+    assert sum(outcome.counters.get("trials", 0) for outcome in outcomes) > len(outcomes)
 
 
 @pytest.mark.parametrize("level", [group, protocol])
