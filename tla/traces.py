@@ -131,7 +131,7 @@ class Transcript(Checkers):
 def transcript(seed: int) -> list[Seen]:
     """Run a seed of the protocol level and return what was seen."""
     plan = replace(draw_plan(seed, WITHOUT), members=MEMBERS, batches=BATCHES, away=0, kept=10_000)
-    plan = replace(plan, mark=0.0, lag=256)  # The model keeps logs whole.
+    plan = replace(plan, mark=0.0)  # The model keeps logs whole.
     world = World(seed, plan)
     seen = world.checkers = Transcript()
     world.run()

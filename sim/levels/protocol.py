@@ -32,6 +32,7 @@ _ALONE_SHARE: Final = 0.2
 """So many of the groups whose members change begin with one."""
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5}
 MARKS: Final = (
+    "crash:again",
     "crash:all",
     "crash:primary",
     "crash:DoViewChange",
@@ -48,6 +49,10 @@ MARKS: Final = (
     "duty:Stage",
     "duty:StageChunk",
     "end:without-some",
+    "links:bridge",
+    "links:clog",
+    "links:flap",
+    "links:full-queue",
     "members:grown",
     "members:lost",
     "members:moved",

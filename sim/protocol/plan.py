@@ -11,7 +11,7 @@ from fusee.vr.state import Limits
 if TYPE_CHECKING:
     from random import Random
 
-FAMILIES: Final = (
+_FIRST: Final = (
     "cut",
     "cut-one-way",
     "crash",
@@ -27,6 +27,8 @@ FAMILIES: Final = (
     "rot",
     "slow-disk",
 )
+_LATER: Final = ("bridge", "clog", "crash-loop", "flap")
+FAMILIES: Final = (*_FIRST, *_LATER)
 _SWARM_SHARE: Final = 0.8
 MS: Final = 1_000_000
 
@@ -47,6 +49,8 @@ class Plan:
     duplicate: float
     delay_ns: int
     delay_tail: float
+    queue: int
+    """So many messages wait on a link that is clogged."""
     disk_ns: int
     slow_disk: float
     crash_every_ns: int
@@ -79,7 +83,8 @@ def draw_plan(seed: int, without: frozenset[str]) -> Plan:
     """Return the plan of a seed. What is switched off changes nothing else."""
     random = stream(seed, "plan")
     is_swarm = random.random() < _SWARM_SHARE
-    families = frozenset(family for family in FAMILIES if (not is_swarm or random.random() < 0.6))
+    families = frozenset(family for family in _FIRST if (not is_swarm or random.random() < 0.6))
+    families |= {family for family in _LATER if _drawn(seed, family, 0, 1)}
     families -= without
 
     def pick(family: str, *choices: float, otherwise: float = 0.0) -> float:
@@ -104,6 +109,7 @@ def draw_plan(seed: int, without: frozenset[str]) -> Plan:
         duplicate=pick("duplicate", 0.02, 0.1, 0.3),
         delay_ns=int(pick("delay", 0.3, 2, 8, otherwise=0.1) * MS),
         delay_tail=pick("delay", 0.0, 0.05, 0.1),
+        queue=int(_drawn(seed, "queue", 2, 8, 64)),
         disk_ns=int(_choice(random, 0.1, 0.5, 3) * MS),
         slow_disk=pick("slow-disk", 0.01, 0.05, 0.1),
         crash_every_ns=int(pick("crash", 60, 200, 800, otherwise=1e9) * MS),

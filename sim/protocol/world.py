@@ -25,6 +25,7 @@ from sim.protocol.calm import Calm, Gathering
 from sim.protocol.checkers import Checkers
 from sim.protocol.connections import Connections
 from sim.protocol.decay import Decay
+from sim.protocol.links import Links
 from sim.protocol.member import Member
 from sim.protocol.numbers import number_for, receiver_of
 from sim.protocol.operator import Operator
@@ -42,6 +43,7 @@ MS: Final = 1_000_000
 FAULTS_END_NS: Final = 3_000 * MS
 PEACE_NS: Final = 30_000 * MS
 EVENTS_MAX: Final = 400_000
+_LOOP_SHARE: Final = 0.25
 _POINTS: Final = (PrepareOk, DoViewChange, StartView, Prepare, ExitView)
 
 
@@ -72,7 +74,7 @@ class World:
         self._marks = stream(seed, "marks")
         self._queue: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._count = 0
-        self._cut: set[tuple[int, int]] = set()
+        self._links = Links(self, seed)
         self._peace_ns = 0
         self._ordered = 0
         self._asked = 0
@@ -118,12 +120,9 @@ class World:
             member.start()
             self._connections.begin(member)
         self.later(1, self._client)
-        for every_ns, call in (
-            (self.plan.crash_every_ns, self._crash),
-            (self.plan.cut_every_ns, self._change_cut),
-            (self.plan.pause_every_ns, self._pause),
-        ):
-            self.later(self._soon(every_ns), call)
+        self.later(self._soon(self.plan.crash_every_ns), self._crash)
+        self.later(self._soon(self.plan.pause_every_ns), self._pause)
+        self._links.start()
         if self.operator is not None:
             self.operator.start()
         self._decay.start()
@@ -167,7 +166,7 @@ class World:
         self.is_peace = True
         self._peace_ns = self.now_ns
         self._gathering.begin(self.checkers.views)
-        self._cut.clear()
+        self._links.mend()
         self.note("peace")
         self._away = self._fate.sample(self.members, self.plan.away)
         for member in self.members:
@@ -237,7 +236,7 @@ class World:
             return
         to = receiver.slot
         if not self.is_peace:
-            if (sender, to) in self._cut or random.random() < plan.loss:
+            if (sender, to) in self._links.cut or random.random() < plan.loss:
                 self.counters["fault:lost-message"] += 1
                 return
             if isinstance(message, _POINTS) and random.random() < plan.point:
@@ -257,6 +256,9 @@ class World:
     def _arrive(
         self, sender: int, receiver: Member, lives: tuple[int, int], message: AnyMessage
     ) -> None:
+        if self._links.clogged and (link := (sender, receiver.slot)) in self._links.clogged:
+            self._links.hold(link, self._arrive, sender, receiver, lives, message)
+            return
         member = self.members[sender]
         if not self._connections.carries(member, receiver, lives, message):
             return
@@ -314,6 +316,10 @@ class World:
             self.note("start", member.slot, member.state.head_op, member.state.status.value)
             if member.disk.unknown is not None:
                 self.marks.hit("start:unknown")
+            if self.plan.has("crash-loop") and self.crash.random() < _LOOP_SHARE:
+                # Within its first writes, where it makes up for the last crash.
+                delay_ns = int(self.crash.random() * 4 * self.plan.disk_ns)
+                self.later(delay_ns, self._strike, member, member.life, "again")
 
     def _strike(self, member: Member, life: int, around: str) -> None:
         if member.is_up and member.life == life and not self.is_peace:
@@ -346,25 +352,6 @@ class World:
             if is_all:
                 self.marks.hit("crash:all")
         self.later(self._soon(self.plan.crash_every_ns), self._crash)
-
-    def _change_cut(self) -> None:
-        if self.is_peace:
-            return
-        random, count = self._fate, len(self.members)
-        if self._cut:
-            self._cut = set()
-        elif count > 1:
-            side = set(random.sample(range(count), random.randrange(1, count)))
-            is_one_way = self.plan.has("cut-one-way") and random.random() < 0.4
-            outward = random.random() < 0.5
-            self._cut = {
-                (a, b)
-                for a in range(count)
-                for b in range(count)
-                if (a in side) != (b in side) and (not is_one_way or (a in side) == outward)
-            }
-            self.counters["fault:cut-one-way" if is_one_way else "fault:cut"] += 1
-        self.later(self._soon(self.plan.cut_every_ns), self._change_cut)
 
     def _pause(self) -> None:
         if self.is_peace:
