@@ -9,8 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from sim.levels.protocol import FAMILIES, Options, outcome_of, plan_of
+from sim.levels.protocol import Options, outcome_of, plan_of
 from sim.protocol.node_member import NodeMember
+from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.world import World
 
 if TYPE_CHECKING:
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "node"
+FAMILIES: Final = (*FAULTS, "members")
 WORK: Final = {"decided": 5, "messages": 300, "reads": 3}
 MARKS: Final = (
     "crash:all",

@@ -2,7 +2,8 @@
 
 Members crash alone and together, are cut off, pause, forget what was being written, lose
 one copy of a batch; messages are lost, doubled, late and out of order. At last the faults
-end, and then the group must come together with everything that it ever acknowledged.
+end, and then the group must come together with everything that it ever acknowledged. In one
+seed of twenty the damage is more than it promises to outlive: then it may stop, and must not lie.
 """
 
 from __future__ import annotations
@@ -25,13 +26,17 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "protocol"
-FAMILIES: Final = (*FAULTS, "members", "set-back")
+FAMILIES: Final = (*FAULTS, "beyond", "members", "set-back")
+_BEYOND_SHARE: Final = 0.05
 _CHANGE_SHARE: Final = 0.25
 _RESTORED_SHARE: Final = 0.2
 _ALONE_SHARE: Final = 0.2
 """So many of the groups whose members change begin with one."""
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5}
 MARKS: Final = (
+    "beyond:damaged",
+    "beyond:lost",
+    "beyond:undecided",
     "crash:again",
     "crash:all",
     "crash:primary",
@@ -74,10 +79,17 @@ class Options:
 
 def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
+    if "beyond" not in options.without and is_beyond(seed):
+        return outcome_of(seed, World(seed, _plan_of_sound(seed, options), is_beyond=True))
     if "set-back" not in options.without and stream(seed, "set back").random() < _RESTORED_SHARE:
         return outcome_of(seed, World(seed, _plan_of_sound(seed, options), is_restored=True))
     plan, has_operator = plan_of(seed, options)
     return outcome_of(seed, World(seed, plan, has_operator=has_operator))
+
+
+def is_beyond(seed: int) -> bool:
+    """Whether a seed does more damage than a group promises to outlive."""
+    return stream(seed, "is beyond").random() < _BEYOND_SHARE
 
 
 def plan_of(seed: int, options: Options) -> tuple[Plan, bool]:
@@ -90,8 +102,8 @@ def plan_of(seed: int, options: Options) -> tuple[Plan, bool]:
 
 
 def _plan_of_sound(seed: int, options: Options) -> Plan:
-    """Return a plan for seeds that lose a disk: what one member cannot read may be on that, or on
-    one that is away."""
+    """Return a plan for seeds that lose a disk, or do damage of their own: what one member cannot
+    read may be on that, or on one that is away."""
     return replace(draw_plan(seed, options.without | {"rot", "garbage"}), away=0)
 
 

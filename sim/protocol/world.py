@@ -20,6 +20,7 @@ from fusee.vr.messages import (
     encode,
 )
 from fusee.vr.ready import Write
+from sim.protocol.beyond import Beyond
 from sim.protocol.bounds import left_over
 from sim.protocol.calm import Calm, Gathering
 from sim.protocol.checkers import Checkers
@@ -58,6 +59,7 @@ class World:
         *,
         has_operator: bool = False,
         is_restored: bool = False,
+        is_beyond: bool = False,
     ) -> None:
         self.plan = plan
         self.now_ns = 0
@@ -86,6 +88,7 @@ class World:
         ]
         self.operator = Operator(self, seed) if has_operator else None
         self._restored = Restored(self, seed) if is_restored else None
+        self._beyond = Beyond(self, seed) if is_beyond else None
         self._decay = Decay(self, seed)
         self._lost: set[int] = set()
 
@@ -123,14 +126,12 @@ class World:
         self.later(self._soon(self.plan.crash_every_ns), self._crash)
         self.later(self._soon(self.plan.pause_every_ns), self._pause)
         self._links.start()
-        if self.operator is not None:
-            self.operator.start()
-        self._decay.start()
-        if self._restored is not None:
-            self._restored.start()
+        for part in (self.operator, self._decay, self._restored, self._beyond):
+            if part is not None:
+                part.start()
         if self.plan.has("handover"):
             self.later(self._soon(300 * MS), self._hand_over)
-        while not (self.is_peace and self._count % 16 == 0 and self._has_converged()):
+        while not (self.is_peace and self._count % 16 == 0 and self._has_ended()):
             self.now_ns, _, call, values = heappop(self._queue)
             call(*values)
             self.counters["events"] += 1
@@ -142,7 +143,6 @@ class World:
                 raise Stuck(self._describe())
             if self.counters["events"] > EVENTS_MAX:
                 raise Stuck("too many events; " + self._describe())
-        self.checkers.at_the_end(self.current())
         for duty in self.checkers.owed:
             self.marks.hit(f"duty:{duty}")
         if self._restored is not None:
@@ -175,6 +175,12 @@ class World:
                     member.lose_power(self.crash)
             elif not member.is_up:
                 self.later(MS, self._start, member)
+
+    def _has_ended(self) -> bool:
+        if self._has_converged():
+            self.checkers.at_the_end(self.current())
+            return True
+        return self._beyond is not None and self._beyond.has_stopped(self._peace_ns)
 
     def _has_converged(self) -> bool:
         self.counters["views-in-peace"] = self._gathering.count(self.checkers.views)
@@ -324,9 +330,10 @@ class World:
     def _strike(self, member: Member, life: int, around: str) -> None:
         if member.is_up and member.life == life and not self.is_peace:
             self.marks.hit(f"crash:{around}")
-            self._lose_power(member)
+            self.cut_power(member)
 
-    def _lose_power(self, member: Member) -> None:
+    def cut_power(self, member: Member) -> None:
+        """Let a member crash, and come back after a while."""
         self.counters["crashes"] += 1
         self.note("crash", member.slot)
         was_primary = member.state.is_normal and member.state.is_primary
@@ -348,7 +355,7 @@ class World:
         is_all = self.plan.has("crash-all") and self._fate.random() < 0.2
         if up:
             for member in up if is_all else [self._fate.choice(up)]:
-                self._lose_power(member)
+                self.cut_power(member)
             if is_all:
                 self.marks.hit("crash:all")
         self.later(self._soon(self.plan.crash_every_ns), self._crash)

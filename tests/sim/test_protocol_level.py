@@ -6,7 +6,7 @@ import pytest
 
 from fusee.testing.outcome import Verdict
 from sim.levels import group, protocol
-from sim.protocol.plan import FAMILIES, draw_plan
+from sim.protocol.plan import draw_plan
 
 SEEDS = range(120)
 
@@ -15,7 +15,7 @@ def test_seeds_of_groups_are_clean_and_reach_every_mark_but_the_rare_ones():
     outcomes = [protocol.run_seed(seed, protocol.Options()) for seed in SEEDS]
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
     reached = {mark for outcome in outcomes for mark in outcome.marks}
-    assert set(protocol.MARKS) <= reached
+    assert set(protocol.MARKS) - reached <= {"beyond:lost", "beyond:undecided"}
 
 
 def test_the_real_logs_of_members_do_what_the_modelled_disks_do():
@@ -35,7 +35,7 @@ def test_a_seed_is_the_same_run_twice(level):
 
 
 def test_what_is_switched_off_does_not_happen_and_changes_no_other_draw():
-    sound = protocol.Options(without=frozenset(FAMILIES))
+    sound = protocol.Options(without=frozenset(protocol.FAMILIES))
     outcome = protocol.run_seed(1, sound)
     assert outcome.verdict is Verdict.CLEAN
     assert not any(name.startswith(("fault:", "crash")) for name in outcome.counters)

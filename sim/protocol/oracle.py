@@ -1,0 +1,49 @@
+"""Whether a group must go on, by its disks alone. It asks no replica, and shares no code with them.
+
+Op by op, behind the newest run store:
+
+    somebody can read the batch                           the next op
+    nobody can, and it is decided                         the group must stop
+    nobody can, and a quorum may have acknowledged it     it may stop: who could tell?
+    nobody can, and a quorum surely has not               the log ends here, and the group goes on
+
+Who has a batch damaged, or is in doubt about its op, may have acknowledged it.
+"""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import TYPE_CHECKING
+
+from fusee.log.superblock import BatchId
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from sim.protocol.disk import MemberDisk
+
+
+def stop_op(disks: Sequence[MemberDisk], decided: Sequence[bytes]) -> int | None:
+    """Return the op at which a group may wait for an operator, None if it must go on.
+
+    `disks` are those of all members, opened since they were damaged; `decided` are hashes by op.
+    """
+    log_view = max(disk.log_view_in_force for disk in disks)
+    newest = [disk for disk in disks if disk.log_view_in_force == log_view]
+    for op in count(max(disk.store.applied.op for disk in disks) + 1):
+        batch = BatchId(op, decided[op]) if op < len(decided) else _named(newest, op)
+        holders = [disk for disk in disks if batch is not None and disk.names(batch)]
+        if any(disk.whole(op) for disk in holders):
+            continue
+        unsure = sum(disk.doubts(op) or any(disk is one for one in holders) for disk in disks)
+        is_wanted = batch is not None or any(disk.doubts(op) for disk in newest)
+        if op < len(decided) or (is_wanted and 2 * unsure > len(disks)):
+            return op
+        break
+    return None
+
+
+def _named(newest: Sequence[MemberDisk], op: int) -> BatchId | None:
+    """Return which batch the newest log has at an op, or began with."""
+    known = [disk.id_at(op) for disk in newest if op <= len(disk.frames)]
+    return next(iter(known + [disk.vouch for disk in newest if disk.vouch.op == op]), None)

@@ -1,0 +1,67 @@
+"""Whether a group must go on is told from its disks; beyond its promise it stops or goes on so."""
+
+from __future__ import annotations
+
+from itertools import count, islice
+
+import pytest
+
+from fusee.log.batch import build_batch
+from fusee.testing.outcome import Verdict
+from fusee.vr.messages import NOTHING
+from fusee.vr.store_duties import Made
+from sim.levels import protocol
+from sim.protocol.disk import GROUP, Frame, MemberDisk
+from sim.protocol.oracle import stop_op
+from sim.protocol.store import checkpoint_at
+
+BATCH = build_batch(GROUP, 1, 1, 1, NOTHING.hash, 0, 0, [(0, b"a")])
+UNDECIDED = [NOTHING.hash]
+DECIDED = [NOTHING.hash, BATCH.hash]
+
+
+def disk_with(batch: str) -> MemberDisk:
+    """Return a disk of log view 1 that was opened since its only batch came to be so."""
+    disk = MemberDisk(view=1, log_view=1, frames=[] if batch == "absent" else [Frame(BATCH)])
+    if batch == "damaged":
+        disk.rot(1)
+    elif batch == "unreadable":
+        disk.rot_end()
+    elif batch == "stored":
+        disk.store.carry_out(Made(checkpoint_at(BATCH)))
+        disk.let_go(1)
+    disk.boot()
+    return disk
+
+
+@pytest.mark.parametrize(
+    ("copies", "decided", "op"),
+    [
+        ("whole damaged unreadable", DECIDED, None),
+        ("stored damaged damaged", DECIDED, None),
+        ("damaged damaged absent", DECIDED, 1),
+        ("damaged absent absent", UNDECIDED, None),
+        ("damaged unreadable absent", UNDECIDED, 1),
+        ("unreadable unreadable absent", UNDECIDED, 1),
+        ("damaged unreadable absent absent absent", UNDECIDED, None),
+    ],
+)
+def test_a_group_stops_only_for_a_lost_batch_that_a_quorum_may_have_held(copies, decided, op):
+    assert stop_op([disk_with(batch) for batch in copies.split()], decided) == op
+
+
+def test_what_a_later_view_began_without_stops_nobody():
+    disks = [disk_with("damaged"), disk_with("unreadable"), MemberDisk(view=2, log_view=2)]
+
+    assert stop_op(disks, UNDECIDED) is None
+
+
+def test_seeds_beyond_the_promise_are_clean_and_end_in_each_of_the_three_ways():
+    seeds = islice(filter(protocol.is_beyond, count()), 30)
+
+    outcomes = [protocol.run_seed(seed, protocol.Options()) for seed in seeds]
+
+    assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
+    ends = {tuple(m for m in outcome.marks if m.startswith("beyond:")) for outcome in outcomes}
+    hurt = "beyond:damaged"
+    assert {(hurt,), (hurt, "beyond:lost"), (hurt, "beyond:undecided")} <= ends
