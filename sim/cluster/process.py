@@ -70,6 +70,8 @@ class SimNode(NodeThread):
 
     def close(self, timeout_s: float = 0.0) -> bool:
         """Do now what the thread would be waited for."""
+        if not self._process.is_alive:
+            return True  # It is being taken apart, and its loop turns no more.
         self._loop.call_soon(self._is_over.set)
         for _ in range(TURNS_TO_END_MAX):
             if self._main.done():
