@@ -84,7 +84,8 @@ async def ask_group(
 
     Return what came of each address, in the order in which it came.
     """
-    deadline = time.monotonic() + _ROUNDS * member_s
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + _ROUNDS * member_s
     known: set[str] = set()
     calls: set[asyncio.Task[Asked]] = set()
     found: list[Asked] = []
@@ -93,7 +94,7 @@ async def ask_group(
         for address in addresses:
             if address not in known:
                 known.add(address)
-                timeout_s = min(member_s, max(0.0, deadline - time.monotonic()))
+                timeout_s = min(member_s, max(0.0, deadline - loop.time()))
                 calls.add(asyncio.create_task(_standing_of(address, tls, timeout_s)))
 
     call(seeds)

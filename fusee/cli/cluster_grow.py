@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -78,7 +77,7 @@ def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s
 async def _grow(
     target: GroupTarget, view: GroupView, addresses: tuple[str, ...], timeout_s: float
 ) -> tuple[tuple[Member, ...], GroupView]:
-    deadline = time.monotonic() + timeout_s
+    deadline = asyncio.get_running_loop().time() + timeout_s
     new = [await standing_at(target, address) for address in addresses]
     members = members_since(view, new)
     epoch = view.epoch
@@ -105,7 +104,7 @@ async def _until_led(
         view = target.judged(await ask_group((*target.seeds, *addresses), target.tls))
         if view is not None and view.primary is not None and view.epoch >= epoch:
             return view
-        if time.monotonic() >= deadline:
+        if asyncio.get_running_loop().time() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
                 f"the group has its new members since epoch {epoch}, and nobody leads them yet. Can"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from typing import TYPE_CHECKING
 
 import click
@@ -57,7 +56,7 @@ def replace(
     view = founded(target.look())
     target = target.of(view)
     try:
-        member, epoch = asyncio.run(_replace(target, view, replica, address, yes, timeout_s))
+        member, epoch = asyncio.run(take_in(target, view, replica, address, yes, timeout_s))
     except CannotJoin as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
@@ -68,10 +67,14 @@ def replace(
         click.echo(f"replaced: {member.name} at {member.address} is a member since epoch {epoch}")
 
 
-async def _replace(
+async def take_in(
     target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, timeout_s: float
 ) -> tuple[Member, int]:
-    deadline = time.monotonic() + timeout_s
+    """Return the new member, and since which epoch it is one.
+
+    Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
+    """
+    deadline = asyncio.get_running_loop().time() + timeout_s
     new = await standing_at(target, address)
     there = next((one for one in new.members if one.incarnation == new.incarnation), None)
     if there is not None and there.name == name and new.group_id == view.group_id:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from typing import TYPE_CHECKING
 
 from fusee.admin.caller import MEMBER_S, NoAnswer, ask, ask_group
@@ -42,10 +41,11 @@ async def standing_at(target: GroupTarget, address: str) -> Standing:
 async def until_members(target: GroupTarget, who: str, question: Asking, deadline: float) -> int:
     """Ask whoever leads until the group has decided; return the epoch. Fails with 6.
 
-    The learners take the log meanwhile.
+    The learners take the log meanwhile. `deadline` is by the clock of the loop.
     """
+    loop = asyncio.get_running_loop()
     missing = "no replica leads"
-    while (left_s := deadline - time.monotonic()) > 0:
+    while (left_s := deadline - loop.time()) > 0:
         view = target.judged(await ask_group(target.seeds, target.tls))
         if view is not None and view.primary is not None:
             primary = view.replicas[view.primary.slot].address

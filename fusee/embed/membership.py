@@ -85,7 +85,7 @@ async def assemble_member(
         calibration = await beside(measure, "fusee-calibration", surroundings.run_aside, wake)
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
-        superblock = await _founded(device, cluster, surroundings, tls, opening)
+        superblock = await await_group(device, cluster, surroundings, tls, opening)
         me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
         store = ReplicaStore(StoreFiles(path), superblock, wake)
@@ -231,7 +231,7 @@ class Space:
             self._on_space(self._is_low)
 
 
-async def _founded(
+async def await_group(
     device: FileDevice,
     cluster: Cluster,
     surroundings: Surroundings,

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from fusee.node.group_storage import GroupStorage
     from fusee.node.news import News, Unit
     from fusee.node.store_line import Shelf
+    from fusee.node.transport import Transport
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.state import ReplicaState
     from fusee.vr.status import NodeStatus, ViewChange
@@ -307,8 +308,7 @@ class NodeThread:
             try:
                 bound = await self._peers.listen(host, port)
                 self._opened.set_result(bound)
-                self.node.start(self._peers)
-                self._arm()
+                self._start(self._peers)
                 await self._is_over.wait()
             finally:
                 # First of all: to the others this is the end of a connection, and a hint (N-11).
@@ -320,6 +320,11 @@ class NodeThread:
             self.node.stop(None)  # What the log still reports is nobody's business.
         finally:
             self._hangs = not opened.close()
+
+    def _start(self, transport: Transport) -> None:
+        """Join the group, and tick from now on."""
+        self.node.start(transport)
+        self._arm()
 
     def _serve(self, shelf: Shelf) -> None:
         """Let others have checkpoints of this replica, and it have theirs."""
