@@ -301,7 +301,8 @@ class Replica:
             return True
         if isinstance(message, GetBatches | Batches | CheckpointMessage | _OF_ANYBODY):
             return True  # Bodies prove themselves.
-        if isinstance(message, Prepare | Commit) and may_ask(state, now_ns):
+        # A heartbeat always: who still fetches the log of an old view uses up every turn to ask.
+        if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
             installing.ask_view(state, slot, message.view, ready)
         return False
 

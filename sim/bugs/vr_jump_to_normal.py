@@ -1,7 +1,7 @@
 DESCRIPTION = "A backup becomes normal in a later view on hearing its primary (V-2)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = """\
-        if isinstance(message, Prepare | Commit) and may_ask(state, now_ns):
+        if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
             installing.ask_view(state, slot, message.view, ready)
 """
 INSTEAD = """\
