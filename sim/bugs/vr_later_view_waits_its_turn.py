@@ -1,6 +1,8 @@
 DESCRIPTION = "Who asks for batches all the time never gets round to asking for a later view (V-2)."
 MODULE = "fusee.vr.replica"
-FRAGMENT = "isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns))"
+FRAGMENT = (
+    "isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns))"
+)
 INSTEAD = "isinstance(message, Prepare | Commit) and may_ask(state, now_ns)"
 LEVEL = "cluster"
 SCENARIO = "a_learner_follows_into_the_next_view"

@@ -9,7 +9,8 @@ from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.timers import early_timers
 from fusee.testing.seeds import stream
 from fusee.testing.world import EVENTS_MAX, Settings
-from sim.cluster.machine import Machine
+from sim.cluster.machine import Machine, founders
+from sim.cluster.operator import Operator
 from sim.cluster.service import GroupLedger, GroupService
 from sim.cluster.sockets import Network
 from sim.cluster.witness import Witness
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class WholeGroup:
-    """Three machines, a network, a service, and who watches them."""
+    """Three machines, a network, a service, an operator, and who watches them."""
 
     def __init__(
         self,
@@ -35,7 +36,7 @@ class WholeGroup:
     ) -> None:
         """`settings` are those of each machine."""
         self.ledger = GroupLedger()
-        self.witness = Witness(self.ledger, stream(seed, "witness"))
+        self.witness = Witness(self.ledger, stream(seed, "witness"), founders(len(settings)))
         self.service = GroupService(self.ledger, lambda: False)
         registry = self.registry = Registry(workflows(self.service))
         self.machines: list[Machine] = self.witness.machines
@@ -43,7 +44,6 @@ class WholeGroup:
             machine = Machine(
                 seed,
                 slot,
-                len(settings),
                 self.witness,
                 make_registry=lambda: registry,
                 settings=furnished,
@@ -56,6 +56,7 @@ class WholeGroup:
         self.network = Network(self.world.scheduler, stream(seed, "network"), delay_us, stall)
         for machine in self.machines:
             machine.network = self.network
+        self.operator = Operator(stream(seed, "operator"), self.network, self.witness)
 
     def begin(self) -> None:
         """Switch all machines on."""
@@ -74,7 +75,7 @@ class WholeGroup:
         primary = self.primary
         if primary is None or primary.engine.life.core.table.open_count:
             return False
-        return self.witness.has_converged()
+        return self.operator.is_done and self.witness.has_converged()
 
     def is_stored(self) -> bool:
         """Whether their run stores do, too."""
@@ -90,6 +91,7 @@ class WholeGroup:
 
     def end(self) -> None:
         """Switch all machines off."""
+        self.operator.end()
         for machine in self.machines:
             machine.end()
 

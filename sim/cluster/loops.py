@@ -1,4 +1,4 @@
-"""The loops of a simulated replica: its application's, and its node's with sockets.
+"""The loops of a simulated machine: an application's, a node's, an operator's.
 
 In production each turns in a thread of its own. Here what one tells the other arrives some
 time later, in order; and either may stand still for a while, as a thread does that gets no CPU.
@@ -14,14 +14,18 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextvars import Context
 
-    from sim.cluster.sockets import Listener, Network
+    from sim.cluster.sockets import End, Listener, Network
 
 
 class ThreadLoop(HostLoop):
-    """The loop of one thread among others."""
+    """The loop of one thread among others. It has sockets, which lead to the other machines."""
 
-    def __init__(self, *args: Any, delay_us: Callable[[], int]) -> None:
-        super().__init__(*args)
+    def __init__(
+        self, network: Network, slot: int, *args: Any, delay_us: Callable[[], int]
+    ) -> None:
+        super().__init__(network.scheduler, *args)
+        self._network = network
+        self._slot = slot
         self._delay_us = delay_us
         self._told_us = 0
 
@@ -45,25 +49,15 @@ class ThreadLoop(HostLoop):
             self._due.cancel()
         self._run_ready()
 
-
-class NodeLoop(ThreadLoop):
-    """The loop of a node: it has sockets, which lead to the other nodes of its world."""
-
-    def __init__(
-        self, network: Network, slot: int, *args: Any, delay_us: Callable[[], int]
-    ) -> None:
-        super().__init__(*args, delay_us=delay_us)
-        self._network = network
-        self._slot = slot
-
     async def create_server(  # type: ignore[override]
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
     ) -> Listener:
-        """Listen as this node."""
-        return self._network.listen(self._slot, self, factory)
+        """Listen as this machine."""
+        return self._network.listen(host, self, factory)
 
     async def create_connection(  # type: ignore[override]
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
-    ) -> None:
-        """Connect to the node at an address. Raises `ConnectionRefusedError`."""
-        await self._network.connect(self._slot, self, host, factory)
+    ) -> tuple[End, Any]:
+        """Connect to who listens at an address. Raises `ConnectionRefusedError`."""
+        end = await self._network.connect(self._slot, self, host, factory)
+        return end, end.protocol

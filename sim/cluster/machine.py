@@ -8,15 +8,18 @@ from fusee.base.limits import UNIT_SIZE
 from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory
 from fusee.log.segment import DATA_START
+from fusee.log.superblock import Member
 from fusee.testing.device import SimDevice
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import number
 from fusee.testing.world import World
+from fusee.vr.table import FIRST_EPOCH
+from sim.cluster.platters import Platters
 from sim.cluster.process import ReplicaProcess
+from sim.cluster.sockets import PORT, host_of
 from sim.cluster.stores import MortalStores
 from sim.full.witness import LATE_BATCHES
 from sim.protocol.disk import GROUP
-from sim.protocol.logged_disk import member_table
 
 if TYPE_CHECKING:
     from fusee.embed.programs import Registry
@@ -27,17 +30,27 @@ STORE_LOST = 0.5
 """How often a disk loses its run store, for each time that its log rots (C-17)."""
 
 
+def founders(count: int) -> tuple[Member, ...]:
+    """Return the members that a group begins with."""
+    return tuple(
+        Member(slot, f"m{slot}", f"{host_of(slot)}:{PORT}", bytes([slot + 1]) * 16)
+        for slot in range(count)
+    )
+
+
 class Machine(World):
     """A world for one replica, beside those of the others."""
 
     process: ReplicaProcess | None
 
-    def __init__(
-        self, seed: int, slot: int, members: int, witness: Witness, **options: Any
-    ) -> None:
+    def __init__(self, seed: int, slot: int, witness: Witness, **options: Any) -> None:
         super().__init__(number(seed, f"machine {slot}"), watcher=witness, **options)
         self.slot = slot
-        self.members = member_table(members)
+        self.members = witness.promises.tables[FIRST_EPOCH]
+        """As the code of its application has them."""
+        self.name = self.members[slot].name
+        self.disks_lost = 0
+        self._moves = 0
         self.network: Network
         self.witness = witness
         self.hears_of_death = 0.7
@@ -49,6 +62,7 @@ class Machine(World):
         """How many decided batches its node has in memory for others."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
+        self.platters = Platters(self.disk)
         self.stores = MortalStores(self)
         self.store_fail = 0.0
         """How often the disk fails under a transaction of the run store."""
@@ -71,6 +85,21 @@ class Machine(World):
         """Switch it off, until it begins again."""
         self.is_away = True
         self.crash()
+
+    def lose_disk(self, *, moves: bool = False) -> None:
+        """Let it die, and come back with an empty disk; at another address if it `moves`."""
+        self.crash()
+        self.disk.wipe()
+        self.platters = Platters(self.disk)
+        self.written.clear()
+        self.stores, self.was_store_hurt = MortalStores(self), False
+        self.disks_lost += 1
+        self._moves += moves
+
+    @property
+    def address(self) -> str:
+        """Where its replica listens."""
+        return f"{host_of(self.slot, self._moves)}:{PORT}"
 
     def _boot(self) -> None:
         if not self.is_away:

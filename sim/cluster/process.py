@@ -11,24 +11,25 @@ import sqlite3
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from fusee.embed.assembly import Opening
 from fusee.embed.cluster import Cluster
 from fusee.embed.member import Member  # The first engine would load it too late for a bug in it.
 from fusee.embed.membership import (
     MemberAssembly,
     Space,
+    await_group,
     checked_self,
     open_node,
     take_seat,
 )
 from fusee.embed.replica_store import ReplicaStore
 from fusee.engine.commitlog import Leading
-from fusee.io.log_files import read_superblock
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
 from fusee.testing.process import Process
 from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
-from sim.cluster.loops import NodeLoop, ThreadLoop
+from sim.cluster.loops import ThreadLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,20 +40,37 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Checkpoint
     from fusee.node.news import News
     from fusee.node.store_line import Shelf
-    from fusee.testing.host_loop import HostLoop
+    from fusee.node.transport import Transport
     from fusee.testing.threads import SimAside
+    from fusee.vr.messages import AnyMessage
     from sim.cluster.machine import Machine
 
 TURNS_TO_END_MAX = 1_000
 WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
 
 
+class Overheard:
+    """Implements `fusee.node.transport.Transport`: the witness hears what a node says."""
+
+    def __init__(self, process: ReplicaProcess, transport: Transport) -> None:
+        self.meet = transport.meet
+        self._process = process
+        self._transport = transport
+
+    def send(self, slot: int, message: AnyMessage) -> None:
+        """Show a message, and send it."""
+        process = self._process
+        if process.is_alive:
+            process.world.witness.promises.said(process, message)
+        self._transport.send(slot, message)
+
+
 class SimNode(NodeThread):
     """The product's node, on a loop that the world turns instead of a thread."""
 
-    _loop: NodeLoop
+    _loop: ThreadLoop
 
-    def __init__(self, process: ReplicaProcess, *args: Any, shelf: Shelf, loop: NodeLoop) -> None:
+    def __init__(self, process: ReplicaProcess, *args: Any, shelf: Shelf, loop: ThreadLoop) -> None:
         super().__init__(*args, shelf=shelf, short_switches=False, loop=loop)
         self._process = process
         self._main: asyncio.Task[None]
@@ -89,6 +107,9 @@ class SimNode(NodeThread):
         self._process.world.witness.on_ruined(self._process)
         super().lack_store(store_op)
 
+    def _start(self, transport: Transport) -> None:
+        super()._start(Overheard(self._process, transport))
+
     def _publish(self, news: News) -> None:
         self._process.world.witness.on_news(self._process, news)
         super()._publish(news)
@@ -101,7 +122,7 @@ class ReplicaProcess(Process):
     node: SimNode
 
     def __init__(self, *args: Any) -> None:
-        self.node_loop: NodeLoop | None = None
+        self.node_loop: ThreadLoop | None = None
         self.is_store_hanging = False
         """Whether transactions of its run store neither end nor fail."""
         self.is_store_full = False
@@ -152,10 +173,13 @@ class ReplicaProcess(Process):
         if name in WRITE_POINTS and self.is_open and in_hand(self.node.node.replica.state):
             super().point("flipping")
 
-    def _make_loop(self) -> HostLoop:
+    def _make_loop(self) -> ThreadLoop:
+        return self._thread_loop(self._iterated)
+
+    def _thread_loop(self, on_iterated: Callable[[], None]) -> ThreadLoop:
         world = self.world
         return ThreadLoop(
-            world.scheduler, self._on_error, self._iterated, delay_us=world.crossing_us
+            world.network, world.slot, self._on_error, on_iterated, delay_us=world.crossing_us
         )
 
     @property
@@ -178,18 +202,9 @@ class ReplicaProcess(Process):
     async def _assemble(self, clock: Clock, wake: Wake) -> MemberAssembly:  # type: ignore[override]
         """Do as `fusee.embed.membership.assemble_member` on the world's disk and network."""
         world, surroundings = self.world, self.engine._surroundings
-        loop = self.node_loop = NodeLoop(
-            world.network,
-            world.slot,
-            world.scheduler,
-            self._on_error,
-            _nothing,
-            delay_us=world.crossing_us,
-        )
         replicas = {member.name: member.address for member in world.members}
-        cluster = Cluster(f"m{world.slot}", replicas, name="sim", plain=True)
-        superblock = read_superblock(self.device)
-        assert superblock is not None, "the directory of a member"
+        cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)
+        superblock = await await_group(self.device, cluster, surroundings, None, Opening())
         me = checked_self(superblock, cluster)
         space = Space(wake)
         open_log = partial(
@@ -203,6 +218,7 @@ class ReplicaProcess(Process):
             limits=Limits(kept_batches=world.kept_batches),
         )
         store = ReplicaStore(world.stores, superblock, wake)
+        loop = self.node_loop = self._thread_loop(_nothing)
         node = self.node = SimNode(
             self, me, open_log, surroundings, wake, shelf=store.shelf, loop=loop
         )

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.testing.scheduler import Event, Scheduler
-    from sim.cluster.loops import NodeLoop
+    from sim.cluster.loops import ThreadLoop
 
 SILENT_US: Final = 2_500_000
 """So long a connection lives on which nothing passes."""
@@ -26,16 +26,27 @@ AGAIN_US: Final = 20_000
 """How soon what a cut has held back is sent again."""
 FULL_BYTES: Final = 256 * 1024
 """From so many bytes on their way a sender is told to pause."""
+PORT: Final = 7001
+
+
+def host_of(slot: int, moves: int = 0) -> str:
+    """Return where the machine of a slot is, when it has moved so often."""
+    return f"10.0.{moves}.{slot}"
+
+
+def _slot_at(host: str) -> int:
+    return int(host.rpartition(".")[2])
 
 
 class Listener:
     """What a node listens at: asyncio's server, as far as it is asked for."""
 
-    def __init__(self, network: Network, slot: int, loop: NodeLoop, make: Any) -> None:
+    def __init__(self, network: Network, host: str, loop: ThreadLoop, make: Any) -> None:
+        self.host = host
         self.loop = loop
         self.make = make
         self._network = network
-        self._slot = slot
+        self._slot = _slot_at(host)
         self.sockets = [self]
 
     def fileno(self) -> int:
@@ -44,7 +55,7 @@ class Listener:
 
     def getsockname(self) -> tuple[str, int]:
         """Return the address."""
-        return f"m{self._slot}", 7001
+        return self.host, PORT
 
     def close(self) -> None:
         """Listen no more."""
@@ -78,25 +89,26 @@ class Network:
         """Let something happen after a delay."""
         return self.scheduler.after(delay_us, happen)
 
-    def listen(self, slot: int, loop: NodeLoop, make: Any) -> Listener:
+    def listen(self, host: str, loop: ThreadLoop, make: Any) -> Listener:
         """Open the port of a node."""
-        listener = self.listeners[slot] = Listener(self, slot, loop, make)
+        listener = self.listeners[_slot_at(host)] = Listener(self, host, loop, make)
         return listener
 
-    async def connect(self, slot: int, loop: NodeLoop, host: str, make: Any) -> None:
+    async def connect(self, slot: int, loop: ThreadLoop, host: str, make: Any) -> End:
         """Connect a node with another one; whoever waits gives up by itself."""
-        to = int(host.removeprefix("m"))
+        to = _slot_at(host)
         await self._pass(slot, to, loop)
         listener = self.listeners.get(to)
-        if listener is None:
+        if listener is None or listener.host != host:
             raise ConnectionRefusedError(f"nobody listens at {host}")
         here, there = End(self, slot, to, loop), End(self, to, slot, listener.loop)
         here.other, there.other = there, here
         listener.loop.call_soon(there.begin, listener.make)
         await self._pass(to, slot, loop)
         here.begin(make)
+        return here
 
-    async def _pass(self, sender: int, to: int, loop: NodeLoop) -> None:
+    async def _pass(self, sender: int, to: int, loop: ThreadLoop) -> None:
         future = loop.create_future()
 
         def arrive() -> None:
@@ -139,14 +151,14 @@ class Network:
 class End:
     """One side of a connection: asyncio's transport, as far as it is asked for."""
 
-    def __init__(self, network: Network, slot: int, to: int, loop: NodeLoop) -> None:
+    def __init__(self, network: Network, slot: int, to: int, loop: ThreadLoop) -> None:
         self.slot = slot
         self.to = to
         self.is_over = False
         self.other: End
         self._network = network
         self._loop = loop
-        self._protocol: Any = None
+        self.protocol: Any = None
         self._sent: deque[tuple[int, bytes]] = deque()
         """When it arrives, and what. Nothing at all is the end."""
         self._waiting_bytes = 0
@@ -160,8 +172,8 @@ class End:
 
     def begin(self, make: Callable[[], Any]) -> None:
         """The connection is there, if only for a moment."""
-        self._protocol = make()
-        self._protocol.connection_made(self)
+        self.protocol = make()
+        self.protocol.connection_made(self)
         if self.is_over:
             self._loop.call_soon(self._tell)
 
@@ -169,7 +181,7 @@ class End:
 
     def get_extra_info(self, name: str) -> Any:
         """Return the other's address, and a socket that takes options."""
-        return {"peername": (f"m{self.to}", 7001), "socket": self}.get(name)
+        return {"peername": (host_of(self.to), PORT), "socket": self}.get(name)
 
     def fileno(self) -> int:
         """Return that it has no number here: nobody forks."""
@@ -177,6 +189,10 @@ class End:
 
     def setsockopt(self, *option: int) -> None:
         """Take an option: this is how the product's sockets behave."""
+
+    def set_protocol(self, protocol: Any) -> None:
+        """Let somebody else hear what comes."""
+        self.protocol = protocol
 
     def is_closing(self) -> bool:
         """Whether this side has hung up, or was."""
@@ -204,7 +220,7 @@ class End:
         self._send(data)
         if self._waiting_bytes > FULL_BYTES and not self._is_full:
             self._is_full = True
-            self._protocol.pause_writing()
+            self.protocol.pause_writing()
 
     def close(self) -> None:
         """Hang up behind what was said."""
@@ -263,11 +279,11 @@ class End:
 
     def _resume(self) -> None:
         if not self.is_over:
-            self._protocol.resume_writing()
+            self.protocol.resume_writing()
 
     def _receive(self, data: bytes) -> None:
         if not self.is_over:
-            self._protocol.data_received(data)
+            self.protocol.data_received(data)
 
     # ------------------------------------------------------------ the end
 
@@ -298,9 +314,9 @@ class End:
             self._loop.call_soon(self._tell)
 
     def _tell(self) -> None:
-        if self._protocol is not None and not self._is_told:
+        if self.protocol is not None and not self._is_told:
             self._is_told = True
-            self._protocol.connection_lost(None)
+            self.protocol.connection_lost(None)
 
     def vanish(self, *, is_heard: bool) -> None:
         """The process is gone, and hears nothing more."""

@@ -7,22 +7,20 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from random import Random
 
-    from sim.cluster.machine import Machine
+    from sim.cluster.group import WholeGroup
     from sim.cluster.process import ReplicaProcess
-    from sim.cluster.sockets import Network
     from sim.cluster.weather import Weather
 
 
 class Turmoil:
     """Strikes until it is told to end."""
 
-    def __init__(
-        self, random: Random, weather: Weather, machines: list[Machine], network: Network
-    ) -> None:
+    def __init__(self, random: Random, weather: Weather, group: WholeGroup) -> None:
         self._random = random
         self._weather = weather
-        self._machines = machines
-        self._network = network
+        self._machines = group.machines
+        self._network = group.network
+        self._operator = group.operator
         self._is_over = False
 
     async def rage(self) -> None:
@@ -78,6 +76,15 @@ class Turmoil:
         for process in found:
             process.die()
         return len(found) == len(self._machines)
+
+    def _lose_disk(self) -> bool:
+        """Let the one bad disk be lost, also while its successor is on its way."""
+        sick, random = self._machines[self._weather.sick], self._random
+        if sick.disks_lost == self._weather.losses_max:
+            return False
+        sick.lose_disk(moves=random.random() < 0.3)
+        self._operator.see_to(sick, after_s=random.choice([0.0, 0.0, 0.3, 1.5]))
+        return True
 
     def _close(self) -> bool:
         process = self._one()

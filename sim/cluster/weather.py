@@ -16,12 +16,12 @@ if TYPE_CHECKING:
 FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
-    "handover", "kill", "pause", "reset", "rot", "slow", "stall", "store",
+    "handover", "kill", "lose-disk", "pause", "reset", "rot", "slow", "stall", "store",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
-    "clock", "close", "crash-all", "cut", "cut-one-way", "evict", "handover", "kill", "pause",
-    "reset", "store",
+    "clock", "close", "crash-all", "cut", "cut-one-way", "evict", "handover", "kill", "lose-disk",
+    "pause", "reset", "store",
 )  # fmt: skip
 """Those that come at their own time, and not at a point that a process passes."""
 
@@ -42,6 +42,8 @@ class Weather:
     """How often that disk has lost something when a process comes back."""
     store_fail: float
     """How often it fails under a transaction of the run store, which then comes from the others."""
+    losses_max: int
+    """So often it is lost as a whole, at most."""
     away_s: float | None
     """When that machine goes off, until all work is done: a quorum must do."""
     delay_us: int
@@ -89,6 +91,7 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         sick=sick,
         rot=random.choice([0.2, 0.6]) if has_rot else 0.0,
         store_fail=random.choice([0.2, 0.6]) if family("store") else 0.0,
+        losses_max=random.choice([1, 1, 2, 4]),
         away_s=random.choice([None, None, 0.5, FAULTS_S]),
         delay_us=random.choice([50, 300, 2_000]),
         stall=random.choice([0.001, 0.01]) if family("stall") else 0.0,

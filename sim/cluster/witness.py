@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.engine.commitlog import Following
+from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, segment_number
 from fusee.testing.checkers.deposed import not_as_rebuilt
 from fusee.testing.checkers.leftover import leftover_timers
@@ -12,13 +13,14 @@ from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
 from sim.cluster.folded import Folded
+from sim.cluster.promises import Promises
 
 if TYPE_CHECKING:
     from random import Random
 
     from fusee.engine.commitlog import Role
     from fusee.log.batch import Batch
-    from fusee.log.superblock import Checkpoint
+    from fusee.log.superblock import Checkpoint, Member
     from fusee.node.news import News
     from fusee.testing.checkers.compared import Compared
     from fusee.testing.process import Process
@@ -33,10 +35,11 @@ COMPARED: Final = 0.002
 class Witness(Watcher):
     """Hears of every machine."""
 
-    def __init__(self, ledger: GroupLedger, random: Random) -> None:
+    def __init__(self, ledger: GroupLedger, random: Random, founders: tuple[Member, ...]) -> None:
         self.decided: list[Batch] = []
         """Every batch that a replica has ever known to be decided, by op from 1."""
         self.machines: list[Machine] = []
+        self.promises = Promises(ledger.blame, self.machines, founders)
         self._folded = Folded(self.decided)
         self._ledger = ledger
         self._random = random
@@ -50,6 +53,7 @@ class Witness(Watcher):
         """A node stands elsewhere: it has decided more, or leads."""
         if not process.is_alive:
             return
+        self.promises.knows(process, news.decided_op)
         self._decide(process, news.decided_op)
         if news.leading is not None:
             world = process.world
@@ -70,13 +74,20 @@ class Witness(Watcher):
                         f"replica {process.world.slot} decides another batch for op {op} (J1)"
                     )
             elif (batch := self._find(process, op)) is not None:
-                self.decided.append(batch)
-                self._ledger.facts.add(batch)
-                world = process.world
-                world.trace.add(world.now_us, "decided", op, batch.hash.hex()[:8], world.slot)
+                self._take(process.world, batch)
             else:
                 return
             self._known_op[process] = op
+
+    def _take(self, machine: Machine, batch: Batch) -> None:
+        """A replica is the first to know that a batch is decided."""
+        machine.trace.add(machine.now_us, "decided", batch.op, batch.hash.hex()[:8], machine.slot)
+        self.decided.append(batch)
+        self.promises.decided(batch)
+        if batch.kind == BatchKind.DATA:
+            self._ledger.facts.add(batch)
+        if any(one.process and one.platters.superblock is None for one in self.machines):
+            machine.marks.hit("replace:blank-meanwhile")
 
     def _find(self, process: ReplicaProcess, op: int) -> Batch | None:
         """Return a batch that a replica calls decided; its own copy may be damaged."""
@@ -91,6 +102,15 @@ class Witness(Watcher):
             if held is not None and held.hash == entry.hash and held.batch is not None:
                 return held.batch
         return None
+
+    def on_replaced(self, machine: Machine, member: Member, epoch: int) -> None:
+        """An operator is told that a replica is a member: the group has decided so (M-11)."""
+        machine.trace.add(machine.now_us, "replaced", machine.slot, epoch)
+        machine.marks.hit("replace:done")
+        if member.address != machine.members[machine.slot].address:
+            machine.marks.hit("replace:elsewhere")
+        if member not in self.promises.tables.get(epoch, ()):
+            self._ledger.blame(f"{member.name} is called a member before that is decided (M-11)")
 
     # ------------------------------------------------------------ run stores
 
@@ -129,7 +149,9 @@ class Witness(Watcher):
     def on_boot(self, process: Process) -> None:
         """A life begins, on what the last one left."""
         self._ledger.life += 1
-        process.world.decay()  # type: ignore[attr-defined]
+        machine: Machine = process.world  # type: ignore[assignment]
+        process.device.watcher = machine.platters
+        machine.decay()
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
         """Note how far a segment was written."""
@@ -180,6 +202,9 @@ class Witness(Watcher):
 
     def on_end(self, process: Process) -> None:
         """A member's disk is never refused here: one copy of anything is damaged at most."""
+        machine: Machine = process.world  # type: ignore[assignment]
+        machine.platters.cut_off()
+        self.promises.look_at(machine)
         if process.refusal is not None:
             self._ledger.blame(f"a member's disk was refused: {process.refusal}")
             process.refusal = None
@@ -195,7 +220,9 @@ class Witness(Watcher):
             return False
         state, roles = process.node.node.replica.state, process.member.roles
         count = len(self.decided)
-        if not state.is_normal or {state.head_op, state.commit_op, state.durable_op} != {count}:
+        if not (state.is_normal and state.has_vote):
+            return False
+        if {state.head_op, state.commit_op, state.durable_op} != {count}:
             return False
         if roles.leads:
             return not process.engine.life.assembly.node.uncommitted
@@ -214,6 +241,8 @@ class Witness(Watcher):
                 process.world.marks.hit("log:let-go")
             if log.superblock.store_op:
                 process.world.marks.hit("store:exchanged")
+            if machine.disks_lost:
+                machine.marks.hit(f"replace:by-{'log' if machine.platters.has_had(1) else 'store'}")
             base_op = log.superblock.checkpoint.op  # Damage before it is nobody's loss.
             found = log.batches(base_op + 1, len(hashes), 1 << 40)
             if [batch.hash for batch in found] != hashes[base_op:]:

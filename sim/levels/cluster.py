@@ -49,6 +49,8 @@ MARKS: Final = (
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
     "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
+    "replace:again", "replace:done", "replace:elsewhere", "replace:by-log", "replace:by-store",
+    "replace:blank-meanwhile",
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
@@ -128,7 +130,7 @@ class Seed:
         self.world = group.world
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
-        self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group.machines, group.network)
+        self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
 

@@ -11,9 +11,9 @@ import pytest
 
 from fusee.testing.outcome import Verdict
 from fusee.testing.scheduler import Scheduler
-from sim.cluster.loops import NodeLoop
+from sim.cluster.loops import ThreadLoop
 from sim.cluster.reigns import Reigns
-from sim.cluster.sockets import SILENT_US, Network
+from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
 from sim.levels import cluster
 
 TRACES = """
@@ -72,13 +72,11 @@ class Pair:
         self.network = Network(self.scheduler, Random(1), mean_us=100, stall=0.5)
         self.here, self.there = Side(), Side()
         loops = [
-            NodeLoop(
-                self.network, slot, self.scheduler, self.fail, lambda: None, delay_us=lambda: 0
-            )
+            ThreadLoop(self.network, slot, self.fail, lambda: None, delay_us=lambda: 0)
             for slot in (0, 1)
         ]
-        self.network.listen(1, loops[1], lambda: self.there)
-        loops[0].create_task(loops[0].create_connection(lambda: self.here, "m1", 7001))
+        self.network.listen(host_of(1), loops[1], lambda: self.there)
+        loops[0].create_task(loops[0].create_connection(lambda: self.here, host_of(1), PORT))
         self.run(1_000_000)
 
     def fail(self, context) -> None:

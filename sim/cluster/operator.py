@@ -1,0 +1,88 @@
+"""An operator who has each replica replaced whose disk is lost, while everything else goes wrong.
+
+    the disk is lost ──> its replica waits, blank ──some time──> fusee cluster replace, until done
+
+The command is the product's, on a machine of its own that is never cut off. It may be given too
+little time, and is run again whatever it has said.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any, Final
+
+from fusee.admin.caller import NoAnswer, ask_group
+from fusee.admin.joining import CannotJoin
+from fusee.cli.cluster_replace import take_in
+from fusee.cli.exits import CommandFailed
+from fusee.cli.group_target import GroupTarget
+from sim.cluster.loops import ThreadLoop
+from sim.protocol.disk import GROUP
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from sim.cluster.machine import Machine
+    from sim.cluster.sockets import Network
+    from sim.cluster.witness import Witness
+
+AGAIN_S: Final = 0.1
+TIMEOUTS_S: Final = (0.005, 0.05, 2.0, 2.0)
+
+
+class Operator:
+    """Looks after one group."""
+
+    def __init__(self, random: Random, network: Network, witness: Witness) -> None:
+        self._random = random
+        self._witness = witness
+        self._machines = witness.machines
+        self._loop = ThreadLoop(
+            network, len(self._machines), self._on_error, lambda: None, delay_us=lambda: 0
+        )
+        self._cases: dict[Machine, asyncio.Task[None]] = {}
+
+    def see_to(self, machine: Machine, after_s: float = 0.0) -> None:
+        """Have a replica replaced, beginning after a while; unless that is being done."""
+        if machine not in self._cases:
+            case = self._cases[machine] = self._loop.create_task(self._replace(machine, after_s))
+            case.add_done_callback(lambda case: case.result())
+
+    @property
+    def is_done(self) -> bool:
+        """Whether nobody who is there waits to be a member."""
+        return all(machine.is_away for machine in self._cases)
+
+    def end(self) -> None:
+        """Give up whatever is under way."""
+        self._loop.discard()
+
+    async def _replace(self, machine: Machine, after_s: float) -> None:
+        await asyncio.sleep(after_s)
+        replaced = 0
+        while replaced < (lost := machine.disks_lost):  # The next one may be lost meanwhile.
+            if not machine.is_away and await self._run_command(machine):
+                replaced = lost
+            else:
+                await asyncio.sleep(AGAIN_S)
+        del self._cases[machine]
+
+    async def _run_command(self, machine: Machine) -> bool:
+        """Do as `fusee cluster replace`; return whether it says that it is done."""
+        target = GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)
+        view = target.judged(await ask_group(target.seeds))
+        if view is None:
+            return False
+        timeout_s = self._random.choice(TIMEOUTS_S)
+        try:
+            member, epoch = await take_in(
+                target.of(view), view, machine.name, machine.address, False, timeout_s
+            )
+        except (CannotJoin, CommandFailed, NoAnswer):
+            machine.marks.hit("replace:again")
+            return False
+        self._witness.on_replaced(machine, member, epoch)
+        return True
+
+    def _on_error(self, context: dict[str, Any]) -> None:
+        self._machines[0].on_error(f"operator: {context.get('message')}", context.get("exception"))

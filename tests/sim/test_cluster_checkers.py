@@ -1,0 +1,124 @@
+"""What watches a group of whole replicas is shown things that must not be, and says so."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+from msgspec.structs import replace
+
+from fusee.io.founding import Founded, new_member
+from fusee.io.log_files import format_directory, load_superblock, save_superblock
+from fusee.log.batch import build_batch
+from fusee.log.superblock import BatchId
+from fusee.testing.device import SimDevice
+from fusee.vr.messages import Prepare, PrepareOk
+from sim.protocol.disk import GROUP
+from sim.scenarios.cluster_play import ClusterPlay
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.log.batch import Batch
+
+
+@pytest.fixture
+def play() -> Iterator[ClusterPlay]:
+    """A group in which one run has ended, and nothing is wrong."""
+    play = ClusterPlay()
+
+    async def story() -> None:
+        primary = await play.lead()
+        await play.start(primary.world, "a", [["effect", 0]])
+        await play.result(primary.world, "a")
+        await play.lead()
+
+    play.tell(story())
+    assert play.group.ledger.violations == []
+    yield play
+    play.group.end()
+
+
+def blamed(play: ClusterPlay) -> str:
+    return "\n".join(play.group.ledger.violations)
+
+
+def batch_behind(last: Batch, *, later_us: int = 0) -> Batch:
+    ts_us = last.ts_us + later_us
+    return build_batch(GROUP, last.epoch, last.view, last.op + 1, last.hash, last.op, ts_us, [])
+
+
+def ack_of(batch: Batch, view: int) -> PrepareOk:
+    durable = BatchId(batch.op, batch.hash)
+    return PrepareOk(epoch=batch.epoch, view=view, durable=durable, head_op=batch.op)
+
+
+def test_an_ack_of_a_batch_that_is_not_on_the_disk_is_a_violation(play):
+    witness = play.group.witness
+    last = witness.decided[-1]
+    witness.promises.said(play.backup().process, ack_of(last, last.view))
+    assert not blamed(play)
+
+    witness.promises.said(play.backup().process, ack_of(batch_behind(last), last.view))
+    assert f"acknowledges op {last.op + 1} without it" in blamed(play)
+
+
+def test_an_ack_in_a_view_that_is_not_on_the_disk_is_a_violation(play):
+    witness = play.group.witness
+    last = witness.decided[-1]
+    witness.promises.said(play.backup().process, ack_of(last, last.view + 1))
+
+    assert "a view that it may forget" in blamed(play)
+
+
+def test_two_batches_for_one_view_and_op_are_a_violation(play):
+    witness = play.group.witness
+    other = batch_behind(witness.decided[-2], later_us=1)
+    prepare = Prepare(epoch=other.epoch, view=other.view, batch=other.data, commit=BatchId())
+    witness.promises.said(play.group.primary, prepare)
+
+    assert f"orders another op {other.op}" in blamed(play)
+
+
+def test_a_batch_that_is_called_decided_on_one_disk_is_a_violation(play):
+    group = play.group
+    primary, last = group.primary, group.witness.decided[-1]
+    group.network.change({(primary.world.slot, slot) for slot in range(3)})
+    primary.node.mark(last.ts_us)
+    play.tell(play.sleep(0.05))
+    group.witness.promises.decided(primary.node.node.replica.state.tail.get(last.op + 1).batch)
+
+    assert "is on 1 disks" in blamed(play)
+
+
+@pytest.mark.parametrize("promise", ["epoch", "view", "log_view"])
+def test_a_disk_that_takes_back_a_promise_is_a_violation(play, promise):
+    promises, backup = play.group.witness.promises, play.backup()
+    backup.leave()
+    device = SimDevice(backup.disk, watcher=backup.platters)
+    for change in (1, -1):
+        assert not blamed(play)
+        stored, _ = load_superblock(device)
+        changed = {promise: getattr(stored.superblock, promise) + change}
+        save_superblock(device, replace(stored.superblock, **changed), stored)
+        promises.look_at(backup)
+
+    assert "goes back" in blamed(play)
+
+
+def test_a_node_that_knows_of_less_than_before_is_a_violation(play):
+    primary = play.group.primary
+    news = primary.node.news
+    play.group.witness.on_news(primary, replace(news, decided_op=news.decided_op - 1))
+
+    assert "decides less than before" in blamed(play)
+
+
+def test_an_empty_disk_in_the_name_of_a_lost_one_is_a_violation(play):
+    lost = play.backup()
+    lost.lose_disk()
+    as_founded = new_member(Founded(GROUP), lost.members, lost.slot)
+    format_directory(SimDevice(lost.disk), as_founded, now_us=0)
+    play.group.witness.promises.look_at(lost)
+
+    assert "in the name of a disk that is lost" in blamed(play)
