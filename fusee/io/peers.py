@@ -235,8 +235,7 @@ class Peers:
     async def _keep_calling(self, slot: int, purpose: Purpose, host: str, port: int) -> None:
         again_s = AGAIN_S_MIN
         while True:
-            if slot < self.me.slot:
-                await self._until_it_stays_away(slot, purpose)
+            await self._until_it_is_missing(slot, purpose)
             connection = await self.call_once(slot, purpose, host, port)
             if connection is not None:
                 await asyncio.shield(connection.gone)
@@ -246,10 +245,14 @@ class Peers:
             await asyncio.sleep(again_s * (0.5 + self._random.random() / 2))
             again_s = min(2 * again_s, AGAIN_S_MAX)
 
-    async def _until_it_stays_away(self, slot: int, purpose: Purpose) -> None:
-        """Wait until there was no connection with a member for a while, which is to call."""
+    async def _until_it_is_missing(self, slot: int, purpose: Purpose) -> None:
+        """Wait until there is no connection with a replica; for a while, if it is the one to call.
+
+        A learner and its primary may both be: each new connection would end that of the other.
+        """
         while True:
-            await asyncio.sleep(STAYS_AWAY_S)
+            if slot < self.me.slot:
+                await asyncio.sleep(STAYS_AWAY_S)
             agreed = [
                 one
                 for one in self._all

@@ -1,0 +1,6 @@
+DESCRIPTION = "Who is the one to call does so again, though the other has called meanwhile."
+MODULE = "fusee.io.peers"
+FRAGMENT = "            if not agreed:\n"
+INSTEAD = "            if not agreed or slot > self.me.slot:\n"
+LEVEL = "cluster"
+SCENARIO = "a_learner_keeps_its_connection"
