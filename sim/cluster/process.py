@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +30,7 @@ from fusee.node.node_thread import NodeThread
 from fusee.testing.process import Process
 from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
+from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import ThreadLoop
 
 if TYPE_CHECKING:
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.embed.assembly import Wake
     from fusee.engine.commitlog import Following
+    from fusee.io.surroundings import Surroundings
     from fusee.log.superblock import Checkpoint
     from fusee.node.news import News
     from fusee.node.store_line import Shelf
@@ -172,6 +175,9 @@ class ReplicaProcess(Process):
         super().point(name)
         if name in WRITE_POINTS and self.is_open and in_hand(self.node.node.replica.state):
             super().point("flipping")
+
+    def _surroundings(self) -> Surroundings:
+        return replace(super()._surroundings(), clock=MachineClock(self.world))
 
     def _make_loop(self) -> ThreadLoop:
         return self._thread_loop(self._iterated)

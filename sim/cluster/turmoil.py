@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from sim.clocks import set_clock
+from sim.cluster.clocks import SOUND_US
+
 if TYPE_CHECKING:
     from random import Random
 
@@ -160,6 +163,11 @@ class Turmoil:
         return bool(leading)
 
     def _clock(self) -> bool:
-        machine = self._random.choice(self._machines)
-        machine.wall_offset_us = self._random.randrange(-2_000_000, 2_000_000)
-        return True
+        """Set a clock; it stays so in the peace. Whether anybody has seen that is marked there."""
+        weather, machine = self._weather, self._random.choice(self._machines)
+        is_sick, is_seen = machine.slot == weather.sick, machine.process is not None
+        off_us = weather.clock_us if is_sick else min(weather.clock_us, SOUND_US)
+        set_clock(machine, self._random, off_us, machine.wall_us() * is_seen)
+        if abs(machine.wall_offset_us) > SOUND_US and machine.is_serving and machine.process.leads:
+            machine.marks.hit("fault:clock-of-primary")
+        return False

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world import Settings
+from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.stores import STORE_POINTS
 
 if TYPE_CHECKING:
@@ -44,6 +45,8 @@ class Weather:
     """How often it fails under a transaction of the run store, which then comes from the others."""
     losses_max: int
     """So often it is lost as a whole, at most."""
+    clock_us: int
+    """By how much the clock of that machine may be wrong; the others by some seconds at most."""
     away_s: float | None
     """When that machine goes off, until all work is done: a quorum must do."""
     delay_us: int
@@ -65,26 +68,20 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         drawn = random.random() < 0.5 if is_swarm else True
         return drawn and name not in without
 
-    strength = random.choice([0.001, 0.004, 0.015]) if is_swarm else 0.003
-    points = (
-        ("before-write", 1.0), ("in-write", 1.5), ("after-write", 1.0), ("append", 0.5),
-        ("iteration", 0.03), ("before-call", 1.0), ("after-call", 3.0), ("before-ack", 4.0),
-        ("after-ack", 2.0),
-    )  # fmt: skip
-    has_crashes = family("crash")
-    chances = {
-        point: strength * share
-        for point, share in points
-        if (not is_swarm or random.random() < 0.6) and has_crashes
-    }
+    chances = _chances(random, is_swarm) if family("crash") else {}
     if "crash" not in without:  # Also where nobody dies elsewhere: there checkpoints get far.
         chances |= {point: odds for point, odds in STORE_POINTS.items() if random.random() < 0.6}
     forgetful = random.choice([0.5, 1.0])  # One log that keeps all spares the others a checkpoint.
     sick = random.randrange(members)
     has_big = random.random() < 0.1
     has_garbage, has_rot, is_slow = family("garbage"), family("rot"), family("slow")
+    turmoil = tuple(name for name in TURMOIL if family(name))
+    settings = (
+        _settings(random, is_slow, has_big, has_garbage and slot == sick, forgetful)
+        for slot in range(members)
+    )
     return Weather(
-        turmoil=tuple(name for name in TURMOIL if family(name)),
+        turmoil=turmoil,
         every_s=random.choice([0.1, 0.3, 0.8]),
         chances=chances,
         flush_fail=random.choice([0.001, 0.004]) if family("flush-fail") else 0.0,
@@ -92,16 +89,29 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         rot=random.choice([0.2, 0.6]) if has_rot else 0.0,
         store_fail=random.choice([0.2, 0.6]) if family("store") else 0.0,
         losses_max=random.choice([1, 1, 2, 4]),
+        clock_us=random.choice(OFF_US),
         away_s=random.choice([None, None, 0.5, FAULTS_S]),
         delay_us=random.choice([50, 300, 2_000]),
         stall=random.choice([0.001, 0.01]) if family("stall") else 0.0,
         kept_batches=random.choice([0, 8, 1024]),
         has_big=has_big,
         settings=tuple(
-            _settings(random, is_slow, has_big, has_garbage and slot == sick, forgetful)
-            for slot in range(members)
+            replace(one, drift_ppm=draw_drift_ppm(random) * ("clock" in turmoil))
+            for one in settings
         ),
     )
+
+
+def _chances(random: Random, is_swarm: bool) -> dict[str, float]:
+    strength = random.choice([0.001, 0.004, 0.015]) if is_swarm else 0.003
+    points = (
+        ("before-write", 1.0), ("in-write", 1.5), ("after-write", 1.0), ("append", 0.5),
+        ("iteration", 0.03), ("before-call", 1.0), ("after-call", 3.0), ("before-ack", 4.0),
+        ("after-ack", 2.0),
+    )  # fmt: skip
+    return {
+        point: strength * share for point, share in points if not is_swarm or random.random() < 0.6
+    }
 
 
 def _settings(

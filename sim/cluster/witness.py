@@ -12,6 +12,7 @@ from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
+from sim.cluster.clocks import ahead_of_time
 from sim.cluster.folded import Folded
 from sim.cluster.promises import Promises
 
@@ -84,6 +85,8 @@ class Witness(Watcher):
         machine.trace.add(machine.now_us, "decided", batch.op, batch.hash.hex()[:8], machine.slot)
         self.decided.append(batch)
         self.promises.decided(batch)
+        if wrong := ahead_of_time(batch, machine.now_us):
+            self._ledger.blame(wrong)
         if batch.kind == BatchKind.DATA:
             self._ledger.facts.add(batch)
         if any(one.process and one.platters.superblock is None for one in self.machines):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world import Settings
+from sim.clocks import OFF_US, draw_drift_ppm
 
 if TYPE_CHECKING:
     from random import Random
@@ -62,7 +63,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
         random.choice([0.005, 0.03]) if family("flush-fail") else 0.0,
         random.choice([0.1, 0.4]) if family("damage") else 0.0,
         random.choice([0.01, 0.06]) if family("evict") else 0.0,
-        random.choice([1_000, 10_000_000, 3_600_000_000]) if family("clock") else 0,
+        random.choice(OFF_US) if family("clock") else 0,
         random.choice([1, 5]) if family("close") else 0,
         Settings(
             sizes=SegmentSizes(
@@ -79,7 +80,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
             shuffles_ties=family("ties") and random.random() < 0.3,
             park_after_s=random.choice([5.0, 0.3, 0.002]),
             memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
-            drift_ppm=random.randint(-200, 200) * family("clock"),
+            drift_ppm=draw_drift_ppm(random) * family("clock"),
         ),
         random.choice([0.005, 0.1]) if family("stall") else 0.0,
     )

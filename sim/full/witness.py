@@ -21,6 +21,7 @@ from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.device import SimDevice
 from fusee.testing.plan import RandomPlan
 from fusee.testing.world import Watcher, World
+from sim.clocks import set_clock
 from sim.full.handed import Handed
 
 if TYPE_CHECKING:
@@ -139,15 +140,7 @@ class Witness(Watcher):
             self._ledger.blame(text)
 
     def _set_clock(self) -> None:
-        """Give the machine another time."""
-        world, clock_us = self.world, self._weather.clock_us
-        before_us = world.wall_offset_us
-        world.wall_offset_us = self._random.randrange(-clock_us, clock_us)
-        if not self._seen_us or world.wall_offset_us == before_us:
-            return  # Nobody has seen another time.
-        world.marks.hit("fault:clock")
-        if world.wall_us() < self._seen_us:
-            world.marks.hit("fault:clock-back")
+        set_clock(self.world, self._random, self._weather.clock_us, self._seen_us)
 
     def _damage(self) -> None:
         """Let a few units rot: in their places, or unreadable. The next opening must see it.

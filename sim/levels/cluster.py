@@ -50,7 +50,7 @@ MARKS: Final = (
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
     "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
     "replace:again", "replace:done", "replace:elsewhere", "replace:by-log", "replace:by-store",
-    "replace:blank-meanwhile",
+    "replace:blank-meanwhile", "fault:clock-back", "fault:clock-of-primary",
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""

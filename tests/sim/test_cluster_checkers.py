@@ -13,6 +13,7 @@ from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId
 from fusee.testing.device import SimDevice
 from fusee.vr.messages import Prepare, PrepareOk
+from sim.cluster.clocks import SOUND_US
 from sim.protocol.disk import GROUP
 from sim.scenarios.cluster_play import ClusterPlay
 
@@ -122,3 +123,11 @@ def test_an_empty_disk_in_the_name_of_a_lost_one_is_a_violation(play):
     play.group.witness.promises.look_at(lost)
 
     assert "in the name of a disk that is lost" in blamed(play)
+
+
+def test_a_time_that_no_sound_clock_has_told_is_a_violation(play):
+    primary = play.group.primary
+    primary.node.mark(primary.world.now_us + 2 * SOUND_US)
+    play.tell(play.sleep(0.05))
+
+    assert "ahead of the true time" in blamed(play)
