@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from fusee.embed.programs import Registry
 from fusee.testing.checkers.messages import torn_messages
@@ -14,12 +14,14 @@ from sim.cluster.operator import Operator
 from sim.cluster.service import GroupLedger, GroupService
 from sim.cluster.sockets import Network
 from sim.cluster.witness import Witness
+from sim.protocol.broken import Broken
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from sim.cluster.process import ReplicaProcess
+    from sim.protocol.calm import Calm
 
 
 class WholeGroup:
@@ -80,6 +82,18 @@ class WholeGroup:
     def is_stored(self) -> bool:
         """Whether their run stores do, too."""
         return self.is_over() and self.witness.are_stores_level()
+
+    def has_settled(self, calm: Calm) -> bool:
+        """Whether that is so, and has been in one view for a while (J14). Ask again and again."""
+        processes = [machine.process for machine in self.machines if not machine.is_away]
+        if not self.is_stored() or any(process.is_paused for process in processes):
+            return False
+        replicas: list[Any] = [process.node.node.replica for process in processes]
+        try:
+            return calm.has_lasted(self.world.now_us * 1000, replicas)
+        except Broken as broken:
+            self.ledger.blame(str(broken))
+            return True
 
     def check(self) -> None:
         """Look at everything once more, at the end. What is wrong is in the ledger."""

@@ -254,6 +254,12 @@ class ReplicaProcess(Process):
         if node and self.node_loop is not None:
             self.node_loop.paused_until_us = until_us
 
+    @property
+    def is_paused(self) -> bool:
+        """Whether one of them still does."""
+        loops = (self.loop, self.node_loop or self.loop)
+        return any(loop.paused_until_us > self.world.now_us for loop in loops)
+
     def die(self) -> None:
         """End at once; the others may hear of it."""
         if self.is_alive:

@@ -3,7 +3,7 @@
 Nothing below or above the engine is modelled: workflows, engine, seat, node, replica, log and the
 peers' connections are the product's. The world has their disks, sockets, threads and clocks. First
 everything goes wrong that the seed draws; then nothing does, and within that peace every run must
-end, every caller be answered, and all replicas know the same.
+end, every caller be answered, all replicas know the same, and their view stay.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
 from sim.full.happened import HAPPENINGS, happened
 from sim.judging import is_cut_short
+from sim.protocol.calm import Calm
 from sim.workloads.clients import Client
 from sim.workloads.programs import Author
 
@@ -180,8 +181,8 @@ class Seed:
     async def _come_to_the_end(self, work: list[asyncio.Task[None]]) -> None:
         for client in work:
             await client
-        waited_s = 0.0
-        while not self.group.is_stored():
+        waited_s, calm = 0.0, Calm()
+        while not self.group.has_settled(calm):
             if waited_s > HEALED_S:
                 raise Stuck(f"{HEALED_S:g} s after the last fault there is more to do")
             await self.world.sleep(POLL_S)

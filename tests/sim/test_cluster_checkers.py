@@ -14,6 +14,7 @@ from fusee.log.superblock import BatchId
 from fusee.testing.device import SimDevice
 from fusee.vr.messages import Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
+from sim.protocol.calm import Calm
 from sim.protocol.disk import GROUP
 from sim.scenarios.cluster_play import ClusterPlay
 
@@ -131,3 +132,17 @@ def test_a_time_that_no_sound_clock_has_told_is_a_violation(play):
     play.tell(play.sleep(0.05))
 
     assert "ahead of the true time" in blamed(play)
+
+
+def test_views_that_go_on_changing_when_all_is_calm_are_a_violation(play):
+    async def story() -> None:
+        calm = Calm()
+        while not play.group.is_stored():
+            await play.sleep(0.05)
+        while not play.group.has_settled(calm):
+            play.group.primary.node.hand_over(None)
+            await play.sleep(0.1)
+
+    play.tell(story())
+
+    assert "a healthy group goes from views" in blamed(play)
