@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.device import PowerLost
 from sim.cluster.reigns import Reigns
+from sim.cluster.retention import over_at
 from sim.full.service import LoggingService
 
 if TYPE_CHECKING:
@@ -25,6 +26,18 @@ class GroupLedger(Ledger):
         self.overlaps = 0
         self.caller: ReplicaProcess | None = None
         """Whose step function runs."""
+        self.over: set[str] = set()
+        """Runs that were past their retention at a mark that is decided."""
+
+    def on_mark(self, mark_us: int) -> None:
+        """A mark is decided: from now on old runs may be gone, as if somebody had deleted them."""
+        self.over.update(over_at(self.facts, mark_us))
+        self.deletable |= self.over
+
+    def on_deleted(self, run: str) -> None:
+        """Somebody was told that a run is gone: by a deletion, unless a mark was faster."""
+        if run in self.facts.deleted or run not in self.over:
+            super().on_deleted(run)
 
     def on_input(
         self, key: str, attempt: int, given: Mapping[str, Any], *, is_deposed: bool = False

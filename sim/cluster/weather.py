@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
+from fusee.record.kinds import RETENTION_S
 from fusee.testing.world import Settings
 from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.stores import STORE_POINTS
@@ -17,7 +18,8 @@ if TYPE_CHECKING:
 FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
-    "handover", "kill", "lose-disk", "pause", "reset", "rot", "slow", "stall", "store",
+    "handover", "kill", "lose-disk", "pause", "reset", "retention", "rot", "slow", "stall",
+    "store",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
@@ -56,6 +58,8 @@ class Weather:
     """So many decided batches are in memory for who is late; all others are asked of disks."""
     has_big: bool
     """Runs say so much that it takes several batches, and fills the connections."""
+    retention_s: int
+    """How long runs are kept after their end."""
     settings: tuple[Settings, ...]
     """Of each machine."""
 
@@ -95,6 +99,7 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         stall=random.choice([0.001, 0.01]) if family("stall") else 0.0,
         kept_batches=random.choice([0, 8, 1024]),
         has_big=has_big,
+        retention_s=random.choice([1, 2]) if family("retention") else RETENTION_S,
         settings=tuple(
             replace(one, drift_ppm=draw_drift_ppm(random) * ("clock" in turmoil))
             for one in settings

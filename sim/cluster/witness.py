@@ -15,6 +15,7 @@ from fusee.testing.world import Watcher
 from sim.cluster.clocks import ahead_of_time
 from sim.cluster.folded import Folded
 from sim.cluster.promises import Promises
+from sim.cluster.retention import overstayed
 
 if TYPE_CHECKING:
     from random import Random
@@ -89,6 +90,8 @@ class Witness(Watcher):
             self._ledger.blame(wrong)
         if batch.kind == BatchKind.DATA:
             self._ledger.facts.add(batch)
+        elif batch.kind == BatchKind.CHECKPOINT_MARK:
+            self._ledger.on_mark(batch.ts_us)
         if any(one.process and one.platters.superblock is None for one in self.machines):
             machine.marks.hit("replace:blank-meanwhile")
 
@@ -144,8 +147,13 @@ class Witness(Watcher):
 
     def _check_store(self, process: ReplicaProcess, store_op: int) -> None:
         world = process.world
-        if not self._folded.has_store(world.stores.place(store_op).connect()):
+        store = world.stores.place(store_op).connect()
+        if not self._folded.has_store(store):
             self._ledger.blame(f"the run store of replica {world.slot} is not what the log says")
+        if self._ledger.over - self._ledger.facts.deleted:
+            world.marks.hit("run:past-retention")
+        for run in overstayed(store, self._ledger.over):
+            self._ledger.blame(f"replica {world.slot} keeps {run} past its retention (RS-9)")
 
     # ------------------------------------------------------------ engines
 
@@ -196,8 +204,8 @@ class Witness(Watcher):
         """Compare an engine with what the decided log makes of a new one."""
         core, roles = process.engine.life.core, process.member.roles
         if not roles.leads:
-            return not_as_rebuilt(core, self.decided[: roles.folded_op])
-        return compare(core.table, table_of(self.decided))
+            return not_as_rebuilt(core, self.decided[: roles.folded_op], self._ledger.over)
+        return compare(core.table, table_of(self.decided), self._ledger.over)
 
     def _blame(self, process: ReplicaProcess, compared: Compared, when: str) -> None:
         for text in compared.wrong:

@@ -51,7 +51,7 @@ MARKS: Final = (
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
     "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
     "replace:again", "replace:done", "replace:elsewhere", "replace:by-log", "replace:by-store",
-    "replace:blank-meanwhile", "fault:clock-back", "fault:clock-of-primary",
+    "replace:blank-meanwhile", "fault:clock-back", "fault:clock-of-primary", "run:past-retention",
 )  # fmt: skip
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
@@ -129,6 +129,8 @@ class Seed:
             events_max=options.events_max,
         )
         self.world = group.world
+        # Less than the minute that a workflow may ask for: that would take ten times as long.
+        group.registry.newest("perform").retention_s = weather.retention_s
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)

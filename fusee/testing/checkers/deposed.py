@@ -15,19 +15,22 @@ from fusee.engine.timers import PARKED_POSITION
 from fusee.testing.checkers.rebuilt import compare
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Container, Iterable, Iterator
 
     from fusee.engine.core import Core
     from fusee.log.batch import Batch
     from fusee.testing.checkers.compared import Compared
 
 
-def not_as_rebuilt(core: Core, committed: Iterable[Batch]) -> Compared:
-    """Compare an engine that follows with what the batches it has folded make of a new one."""
+def not_as_rebuilt(core: Core, committed: Iterable[Batch], over: Container[str] = ()) -> Compared:
+    """Compare an engine that follows with what the batches it has folded make of a new one.
+
+    It may lack the runs that are `over`.
+    """
     recovery = Recovery(SHARD_COUNT)
     for batch in committed:
         recovery.apply(batch)
-    compared = compare(core.table, recovery.finish())
+    compared = compare(core.table, recovery.finish(), over)
     compared.wrong.extend(_left_over(core))
     return compared
 

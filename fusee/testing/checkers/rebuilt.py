@@ -14,7 +14,7 @@ from fusee.engine.run import Finished, Run, records_of
 from fusee.testing.checkers.compared import Compared
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Container, Iterable, Iterator
 
     from fusee.engine.table import RunTable
     from fusee.log.batch import Batch
@@ -28,10 +28,15 @@ def table_of(batches: Iterable[Batch]) -> RunTable:
     return recovery.finish()
 
 
-def compare(table: RunTable, other: RunTable) -> Compared:
-    """Compare runs and requests. To ask for a request brings a parked run back to memory."""
-    compared = compare_runs(table, other)
+def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
+    """Compare runs and requests. To ask for a request brings a parked run back to memory.
+
+    Runs that are `over` may be gone: only a run store deletes what is past its retention.
+    """
+    compared = compare_runs(table, other, over)
     for run in other.all():
+        if _key(run) in over:
+            continue
         request_id = run.facts().request_id
         found = table.of_request(run.workflow_id, request_id)
         if found is None or found.facts().request_id != request_id:
@@ -39,13 +44,14 @@ def compare(table: RunTable, other: RunTable) -> Compared:
     return compared
 
 
-def compare_runs(table: RunTable, other: RunTable) -> Compared:
+def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
     """Compare each run of a table with what a log has made of it. Changes nothing."""
     rebuilt = {_key(run): run for run in other.all()}
     live = {_key(run): run for run in table.all()}
     compared = Compared(len(live.keys() & rebuilt.keys()))
     for key in sorted(set(live) | set(rebuilt)):
-        compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
+        if key in live or key not in over:
+            compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
     if table.open_count != other.open_count:
         compared.wrong.append(f"{table.open_count} runs are open, not {other.open_count}")
     return compared

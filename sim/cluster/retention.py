@@ -1,0 +1,31 @@
+"""Runs go when their time is over, at a mark of the log: none sooner, and none stays (RS-9).
+
+Told by the records alone. `folded.py` asks the product's own fold, and would share its mistakes.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Iterator, Set
+
+    from fusee.testing.checkers.facts import Facts
+
+
+def over_at(facts: Facts, mark_us: int) -> Iterator[str]:
+    """Yield the runs whose time is over at a mark."""
+    for run, closed in facts.closed.items():
+        retention_s = facts.started[run].retention_s
+        if retention_s and closed.at_us + retention_s * 1_000_000 <= mark_us:
+            yield run
+
+
+def overstayed(store: sqlite3.Connection, over: Set[str]) -> Iterator[str]:
+    """Yield those of them that a store still has. One that is continued may stay (RS-11)."""
+    for workflow_id, ordinal, status in store.execute("SELECT id, ordinal, status FROM runs"):
+        if (run := f"{workflow_id}/{ordinal}") in over and status != Status.CONTINUED:
+            yield run
