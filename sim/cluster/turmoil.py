@@ -168,6 +168,4 @@ class Turmoil:
         is_sick, is_seen = machine.slot == weather.sick, machine.process is not None
         off_us = weather.clock_us if is_sick else min(weather.clock_us, SOUND_US)
         set_clock(machine, self._random, off_us, machine.wall_us() * is_seen)
-        if abs(machine.wall_offset_us) > SOUND_US and machine.is_serving and machine.process.leads:
-            machine.marks.hit("fault:clock-of-primary")
         return False

@@ -12,7 +12,7 @@ from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
-from sim.cluster.clocks import ahead_of_time
+from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.folded import Folded
 from sim.cluster.promises import Promises
 from sim.cluster.retention import overstayed
@@ -88,6 +88,8 @@ class Witness(Watcher):
         self.promises.decided(batch)
         if wrong := ahead_of_time(batch, machine.now_us):
             self._ledger.blame(wrong)
+        if abs(machine.wall_offset_us) > 2 * SOUND_US:
+            machine.marks.hit("fault:clock-of-primary")
         if batch.kind == BatchKind.DATA:
             self._ledger.facts.add(batch)
         elif batch.kind == BatchKind.CHECKPOINT_MARK:
