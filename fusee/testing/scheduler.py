@@ -66,6 +66,13 @@ class Scheduler:
         """Let time pass within an event: whoever runs now blocks the world for so long."""
         self.now_us += time_us
 
+    def skip(self, time_us: int) -> bool:
+        """Let time pass if nothing is due meanwhile; return whether it has."""
+        if self._heap and self._heap[0][0] <= self.now_us + time_us:
+            return False
+        self.now_us += time_us
+        return True
+
     def run_next(self) -> bool:
         """Go to the next event and run it; False when there is none."""
         if self._interrupt is not None:

@@ -6,8 +6,12 @@ time later, in order; and either may stand still for a while, as a thread does t
 
 from __future__ import annotations
 
+from contextvars import copy_context
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from fusee.loop.handles import Ready
+from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.testing.host_loop import HostLoop
 
 if TYPE_CHECKING:
@@ -61,3 +65,35 @@ class ThreadLoop(HostLoop):
         """Connect to who listens at an address. Raises `ConnectionRefusedError`."""
         end = await self._network.connect(self._slot, self, host, factory)
         return end, end.protocol
+
+
+class NodeLoop(ThreadLoop):
+    """The loop of a node, of which nobody watches the iterations.
+
+    So one follows its timer, or the one before it, within the same event unless something else
+    comes first. A tick would take four events, and ticks are most of what happens in a seed.
+    """
+
+    def call_soon(  # type: ignore[override]
+        self, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> Ready:
+        """Queue a callback behind all others."""
+        is_next = self.turning_in and not (self._soon or self._is_over)
+        if is_next and not self.ready and self._scheduler.skip(self._iteration_us):
+            return WorkflowLoop.call_soon(self, callback, *args, context=context)
+        return HostLoop.call_soon(self, callback, *args, context=context)
+
+    def call_later(  # type: ignore[override]
+        self, delay: float, callback: Callable[..., object], *args: Any
+    ) -> Ready:
+        """Queue a callback after a while."""
+        handle = Ready()
+        handle.callback, handle.args, handle.context = callback, args, copy_context()
+        self._scheduler.after(round(delay * 1e6), partial(self._ring, handle))
+        return handle
+
+    def _ring(self, handle: Ready) -> None:
+        if not (self._is_over or handle.callback is None):
+            self._soon.append(handle)
+            if self._due is None:
+                self._iterate()

@@ -31,7 +31,7 @@ from fusee.testing.process import Process
 from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
-from sim.cluster.loops import ThreadLoop
+from sim.cluster.loops import NodeLoop, ThreadLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -180,11 +180,11 @@ class ReplicaProcess(Process):
         return replace(super()._surroundings(), clock=MachineClock(self.world))
 
     def _make_loop(self) -> ThreadLoop:
-        return self._thread_loop(self._iterated)
+        return self._thread_loop(ThreadLoop, self._iterated)
 
-    def _thread_loop(self, on_iterated: Callable[[], None]) -> ThreadLoop:
+    def _thread_loop(self, kind: type[ThreadLoop], on_iterated: Callable[[], None]) -> ThreadLoop:
         world = self.world
-        return ThreadLoop(
+        return kind(
             world.network, world.slot, self._on_error, on_iterated, delay_us=world.crossing_us
         )
 
@@ -224,7 +224,7 @@ class ReplicaProcess(Process):
             limits=Limits(kept_batches=world.kept_batches),
         )
         store = ReplicaStore(world.stores, superblock, wake)
-        loop = self.node_loop = self._thread_loop(_nothing)
+        loop = self.node_loop = self._thread_loop(NodeLoop, _nothing)
         node = self.node = SimNode(
             self, me, open_log, surroundings, wake, shelf=store.shelf, loop=loop
         )

@@ -56,7 +56,7 @@ MARKS: Final = (
 HEALED_S: Final = 120.0
 """How much virtual time everything has to end in, once there is peace."""
 EVENTS_MAX: Final = 1_000_000
-POLL_S: Final = 0.1
+POLL_S: Final = 0.025
 CALLS: Final = 50
 RETURN_CALLS: Final = 12
 RETURN_S: Final = 2.0
@@ -109,7 +109,7 @@ class Callers:
                 seen(process, value, error)
 
         while not (serving := [machine for machine in self._machines if machine.is_serving]):
-            await self.sleep(POLL_S / 10)
+            await self.sleep(POLL_S)
         answer = await self._random.choice(serving).attempt(make, heard)
         return answer if is_known else None
 
