@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Turmoil:
-    """Strikes until it is told to end."""
+    """Strikes while it rages."""
 
     def __init__(self, random: Random, weather: Weather, group: WholeGroup) -> None:
         self._random = random
@@ -24,18 +24,15 @@ class Turmoil:
         self._machines = group.machines
         self._network = group.network
         self._operator = group.operator
-        self._is_over = False
 
     async def rage(self) -> None:
-        """Let one thing go wrong after another."""
+        """Let one thing go wrong after another, until this is cancelled."""
         kinds, random = self._weather.turmoil, self._random
-        self._is_over = self._network.is_sound = False
+        self._network.is_sound = False
         sick = self._machines[self._weather.sick]
         sick.rot, sick.store_fail = self._weather.rot, self._weather.store_fail
         while kinds:
             await self._machines[0].sleep(random.expovariate(1 / self._weather.every_s))
-            if self._is_over:
-                return
             kind = random.choice(kinds)
             if getattr(self, "_" + kind.replace("-", "_"))():
                 self._machines[0].marks.hit(f"fault:{kind}")
@@ -43,7 +40,6 @@ class Turmoil:
 
     def end(self) -> None:
         """From here on nothing goes wrong, and nothing is cut off."""
-        self._is_over = True
         self._network.change(set())
         self._network.is_sound = True
         for machine in self._machines:

@@ -61,8 +61,10 @@ CALLS: Final = 50
 RETURN_CALLS: Final = 12
 RETURN_S: Final = 2.0
 """So long things go wrong again when a machine is back: that is when checkpoints travel."""
-LONG_MS: Final = 1_500
-"""How long the longest sleeps take: heartbeats go on meanwhile, and cost real time."""
+LONG_MS: Final = 1_200
+"""How long the longest sleeps take: more than an engine trusts its clock for, and not much more.
+
+Heartbeats go on meanwhile, and cost real time."""
 TRACEBACK_LINES: Final = 30
 
 
@@ -174,10 +176,10 @@ class Seed:
         work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
         raging = asyncio.ensure_future(self.turmoil.rage())
         await self.world.sleep(time_s)
+        raging.cancel()
         self.turmoil.end()
         self.callers.is_peace = True
         self.world.trace.add(self.world.now_us, "peace")
-        await raging
         await self._come_to_the_end(work)
 
     async def _come_to_the_end(self, work: list[asyncio.Task[None]]) -> None:
