@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import time
 from typing import TYPE_CHECKING
 
 from fusee.base.addresses import join_address
@@ -36,6 +35,6 @@ def found(places: Sequence[Place], parent: Path) -> None:
         device = FileDevice(directory, calibration.method, calibration.flush_ns)
         try:
             new = new_member(founded, members, member.slot)
-            format_directory(device, new, now_us=time.time_ns() // 1000)
+            format_directory(device, new, now_us=0)
         finally:
             device.close()

@@ -1,7 +1,7 @@
 """Founding a group on the log of a lone engine, and the directories of its other members.
 
     founded = found_group(device, members)              # the engine's directory becomes slot 0
-    format_directory(other, new_member(founded, members, slot=1), now_us=now_us)
+    format_directory(other, new_member(founded, members, slot=1), now_us=0)
 
 The others begin with nothing, and a quorum of them would soon agree on that. So they are made
 in doubt about every batch that the group was founded with (L-3): they elect nobody without

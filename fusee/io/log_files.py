@@ -203,7 +203,10 @@ def check_blank(device: Device, *, has_store: bool = False) -> None:
 
 
 def format_directory(device: Device, new: NewGroup, *, now_us: int) -> Stored:
-    """Make a new superblock. The first segment follows in `ensure_first_segment`."""
+    """Make a new superblock. The first segment follows in `ensure_first_segment`.
+
+    Time will never be before `now_us` here: a member must not take that from its own clock.
+    """
     begin = new.begins_at
     check_blank(device, has_store=begin.op > 0)
     superblock = Superblock(

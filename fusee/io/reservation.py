@@ -70,11 +70,7 @@ def save_reservation(device: Device, reservation: Reservation | None) -> None:
 
 
 def found_member(
-    device: Device,
-    reservation: Reservation,
-    founded: Founded,
-    members: tuple[Member, ...],
-    now_us: int,
+    device: Device, reservation: Reservation, founded: Founded, members: tuple[Member, ...]
 ) -> Stored:
     """Make a reserved directory a member of its group, durably. Raises `DirectoryRefused`.
 
@@ -82,6 +78,6 @@ def found_member(
     """
     assert members[reservation.slot].incarnation == reservation.incarnation
     new = new_member(founded, members, reservation.slot)
-    stored = format_directory(device, new, now_us=now_us)
+    stored = format_directory(device, new, now_us=0)  # Time comes with the log (TM-2).
     save_reservation(device, None)
     return stored

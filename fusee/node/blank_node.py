@@ -174,8 +174,7 @@ class BlankNode:
             founded = found_group(self._device, asked.members, self._checkpoint())
         else:
             founded = GroupFounded(asked.group_id, asked.head, asked.shard_count)
-            now_us = self._surroundings.clock.wall_us()
-            found_member(self._device, reserved, founded, asked.members, now_us)
+            found_member(self._device, reserved, founded, asked.members)
         self._end()
         return Founded(founded.head, founded.shard_count)
 
@@ -189,9 +188,8 @@ class BlankNode:
         if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
             return No(NoReason.BAD_TABLE, f"{name} does not fit into the table of members")
         group = GroupFounded(asked.group_id, shard_count=asked.shard_count)
-        now_us = self._surroundings.clock.wall_us()
         new = new_learner(group, asked.epoch, asked.members, own)
-        format_directory(self._device, new, now_us=now_us)
+        format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
         self._end()
         return Founded()
 
