@@ -159,9 +159,10 @@ class Turmoil:
         return bool(leading)
 
     def _clock(self) -> bool:
-        """Set a clock; it stays so in the peace. Whether anybody has seen that is marked there."""
+        """Set a clock, which stays so in the peace. It marks itself, where a process sees it."""
         weather, machine = self._weather, self._random.choice(self._machines)
         is_sick, is_seen = machine.slot == weather.sick, machine.process is not None
         off_us = weather.clock_us if is_sick else min(weather.clock_us, SOUND_US)
         set_clock(machine, self._random, off_us, machine.wall_us() * is_seen)
+        machine.trace.add(machine.now_us, "clock", machine.slot, machine.wall_offset_us)
         return False
