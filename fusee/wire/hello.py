@@ -286,7 +286,7 @@ def _refused_member(
             Refusal.OTHER_INCARNATION,
             f"{_label(me, slot)} is another directory in epoch {me.epoch}. A replica that lost"
             " its directory does not come back under its old identity: run"
-            " `fusee cluster replace`",
+            " `fusee cluster replace`, unless that is under way",
         )
     return check_certificate(me, number_of(me, said.slot, incarnation, purpose), names)
 
