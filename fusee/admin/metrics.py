@@ -1,10 +1,10 @@
-"""The metrics of a replica: all that `fusee cluster status` and the probes say of it. Pure.
+"""The metrics of a replica: all that `fusee cluster status` and the probes say of it (MX-1). Pure.
 
     Vitals ──> CATALOGUE: each metric reads its own samples ──> fusee.admin.exposition
 
 Nothing is counted for them on any hot path: they are read off what the node publishes anyway. What
-a replica does not know has no sample, never a 0, which would spoil a `min`. Rules MX-1 to MX-3,
-docs/internals/operators.md. Names are for ever: alerts and dashboards rest on them.
+a replica does not know has no sample, never a 0, which would spoil a `min` (MX-2). Labels are our
+own words and the names of members (MX-3). Names are for ever: alerts and dashboards rest on them.
 """
 
 from __future__ import annotations
