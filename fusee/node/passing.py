@@ -13,6 +13,8 @@ HANDOVER_NS_MAX = 200_000_000
 """So long a handover waits until everything ordered is committed."""
 PASS_NS = 10_000_000_000
 """A lead that comes back so soon has nobody else to go to."""
+HUNG_NS = 5_000_000_000
+"""A disk hangs for which everything has waited so long (N-8), and that has written nothing."""
 
 
 class Passing:
@@ -25,6 +27,9 @@ class Passing:
         self._watched = watched
         self._clock = clock
         self._passed_ns = -PASS_NS
+        self._durable_op = state.durable_op
+        self._disk_waited_ns: int | None = None
+        """Since when nothing can be ordered because the own disk stays at that op."""
 
     def best(self) -> int:
         """Return who should lead next: whoever can be spoken to, has room, and misses the least.
@@ -82,6 +87,9 @@ class Passing:
             return "this replica lacks what only the run store of another one has"
         if self._state.is_store_stuck:
             return "the run store of this replica cannot be written"
+        since_ns = self._disk_waited_ns
+        if since_ns is not None and self._clock.monotonic_ns() - since_ns >= HUNG_NS:
+            return "the disk of this replica hangs"
         return ""
 
     def fitter(self) -> int | None:
@@ -89,11 +97,21 @@ class Passing:
 
         Where nobody is better off the lead stays, and nowhere does it come and go.
         """
+        self._look_at_disk()
         if not (self._watched.is_leading and self.burden):
             return None
         slot = self.best()
         is_better = slot in self._watched.connected and self._can_take_work(slot)
         return slot if is_better and self._may_pass() else None
+
+    def _look_at_disk(self) -> None:
+        """A write that hangs says nothing, and heartbeats go on: so the time tells."""
+        state = self._state
+        is_waited_for = state.head_op - state.durable_op >= state.limits.lag_batches
+        if not is_waited_for or state.durable_op != self._durable_op:
+            self._durable_op, self._disk_waited_ns = state.durable_op, None
+        elif self._disk_waited_ns is None:
+            self._disk_waited_ns = self._clock.monotonic_ns()
 
     def _may_pass(self) -> bool:
         """Whether the lead was not passed on a moment ago; from now on it was."""

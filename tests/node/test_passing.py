@@ -1,0 +1,54 @@
+"""A primary whose disk hangs lets another one lead; one whose disk is slow does not (GN-10)."""
+
+from __future__ import annotations
+
+from fusee.node.passing import HUNG_NS
+from tests.node.groups import MS, Desk, Group
+
+
+def ahead_of_its_disk(group: Group) -> tuple[Desk, list]:
+    """Return a primary that may order nothing more (N-8), and the duties that its disk owes."""
+    group.connect()
+    primary, owed = group.primary(), []
+    group.times.run(100)
+    primary.storage.submit = lambda duty, on_done: owed.append((duty, on_done))
+    for _ in range(primary.node.replica.state.limits.lag_batches + 2):
+        primary.append(b"work")
+        group.times.run(1)
+    assert primary.seat.uncommitted
+    assert fitter_after(group, primary, 0) is None
+    return primary, owed
+
+
+def fitter_after(group: Group, primary: Desk, span_ns: int) -> int | None:
+    """Look as each tick does, before and after."""
+    primary.node.passing.fitter()
+    group.times.run(span_ns / MS)
+    return primary.node.passing.fitter()
+
+
+def test_the_others_go_on_without_a_primary_whose_disk_hangs():
+    group = Group()
+    old, _ = ahead_of_its_disk(group)
+
+    slot = fitter_after(group, old, HUNG_NS)
+    assert slot is not None
+    old.node.hand_over(slot)
+    new = group.primary(but=old.slot)
+    ticket = new.append(b"more")
+    group.times.run(20)
+
+    assert new.seat.committed == ticket
+
+
+def test_a_disk_that_gets_on_keeps_the_lead_however_far_behind_it_is():
+    group = Group()
+    primary, owed = ahead_of_its_disk(group)
+    assert fitter_after(group, primary, HUNG_NS // 2) is None
+
+    duty, on_done = owed.pop(0)
+    primary.storage.disk.apply(duty)
+    on_done(None)
+
+    assert fitter_after(group, primary, HUNG_NS * 3 // 4) is None
+    assert not primary.node.replica.can_propose
