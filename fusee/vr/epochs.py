@@ -79,8 +79,8 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
     state.member_count = len(table.members)
     state.quorum = quorum_size(state.member_count)
     state.slot = table.place_of(state.incarnation, state.slot)
+    state.durable = {state.slot: durable_op}  # No call in between: other threads read `durable_op`.
     state.was_member |= state.has_vote
-    state.durable = {state.slot: durable_op}
     state.heard_ns.clear()
     state.lags_ns.clear()
     state.ending = None
