@@ -24,6 +24,9 @@ tests:
       - {series: 'fusee_tls_certificate_expiry_timestamp_seconds{cluster="c",replica="a"}', values: 9000000x26}
       - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="rejected"}', values: 0 1x25}
       - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="ok"}', values: 0 0 1x24}
+      - {series: 'fusee_log_head_op{cluster="c",replica="b"}', values: 2+100x26}
+      - {series: 'fusee_log_commit_op{cluster="c",replica="b"}', values: 0+100x26}
+      - {series: 'fusee_health_check{cluster="c",replica="b",check="loop"}', values: 1x9 0 1x15}
       - {series: 'fusee_group_replicas{cluster="one",replica="a"}', values: 1x26}
       - {series: 'fusee_quorum_margin_replicas{cluster="one",replica="a"}', values: 0x26}
     promql_expr_test:
@@ -45,6 +48,9 @@ tests:
       - {series: 'fusee_quorum_margin_replicas{cluster="c",replica="b"}', values: 0x20}
       - {series: 'fusee_view_changes_total{cluster="c",replica="b",reason="silence"}', values: 0x10 2x9}
       - {series: 'fusee_view_changes_total{cluster="c",replica="b",reason="no_quorum"}', values: 0x10 1x9}
+      - {series: 'fusee_log_head_op{cluster="c",replica="b"}', values: 3x20}
+      - {series: 'fusee_log_commit_op{cluster="c",replica="b"}', values: 1x20}
+      - {series: 'fusee_health_check{cluster="c",replica="b",check="loop"}', values: 0x20}
       - {series: 'fusee_repair_timestamp_seconds{cluster="c",replica="a"}', values: 60x20}
       - {series: 'fusee_clock_offset_seconds{cluster="c",replica="b",peer="a"}', values: -4x20}
       - {series: 'fusee_tls_certificate_expiry_timestamp_seconds{cluster="c",replica="a"}', values: 86400x20}
@@ -56,6 +62,8 @@ tests:
         exp_samples:
           - {labels: '{alertname="FuseeNoPrimary"}', value: 1}
           - {labels: '{alertname="FuseeAllReplicasDown"}', value: 1}
+          - {labels: '{alertname="FuseeCommitsStuck"}', value: 1}
+          - {labels: '{alertname="FuseePrimaryBlocked"}', value: 1}
           - {labels: '{alertname="FuseeTwoPrimariesInOneView"}', value: 1}
           - {labels: '{alertname="FuseeNoReplicaToSpare"}', value: 1}
           - {labels: '{alertname="FuseeReplicaDown"}', value: 1}

@@ -16,6 +16,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'No replica of {{ $labels.cluster }} answers: see fusee cluster status'
+      # Heartbeats are answered while disks hang, and sent while the application does.
+      - alert: FuseeCommitsStuck
+        expr: >-
+          fusee_log_commit_op < fusee_log_head_op offset 1m
+          and fusee_log_commit_op < fusee_log_head_op and fusee_replica_is_primary == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No quorum of disks writes in {{ $labels.cluster }}: see fusee cluster status'
+      - alert: FuseePrimaryBlocked
+        expr: fusee_health_check{check="loop"} == 0 and ignoring (check) fusee_replica_is_primary == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No run goes on in {{ $labels.cluster }}: the event loop of {{ $labels.instance }} is blocked'
       # Of two views there may be two for a moment, as scrapes are not simultaneous.
       - alert: FuseeTwoPrimariesInOneView
         expr: >-
