@@ -22,8 +22,7 @@ tests:
       - {series: 'fusee_view_changes_total{cluster="c",replica="b",reason="silence"}', values: 0 0 0 1x23}
       - {series: 'fusee_clock_offset_seconds{cluster="c",replica="b",peer="a"}', values: 0.2x26}
       - {series: 'fusee_tls_certificate_expiry_timestamp_seconds{cluster="c",replica="a"}', values: 9000000x26}
-      - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="rejected"}', values: 0 1x25}
-      - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="ok"}', values: 0 0 1x24}
+      - {series: 'fusee_tls_renewal_rejected{cluster="c",replica="a"}', values: 0 1 0x24}
       - {series: 'fusee_log_head_op{cluster="c",replica="b"}', values: 2+100x26}
       - {series: 'fusee_log_commit_op{cluster="c",replica="b"}', values: 0+100x26}
       - {series: 'fusee_health_check{cluster="c",replica="b",check="loop"}', values: 1x9 0 1x15}
@@ -54,8 +53,7 @@ tests:
       - {series: 'fusee_repair_timestamp_seconds{cluster="c",replica="a"}', values: 60x20}
       - {series: 'fusee_clock_offset_seconds{cluster="c",replica="b",peer="a"}', values: -4x20}
       - {series: 'fusee_tls_certificate_expiry_timestamp_seconds{cluster="c",replica="a"}', values: 86400x20}
-      - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="rejected"}', values: 0 1x19}
-      - {series: 'fusee_tls_reloads_total{cluster="c",replica="a",result="ok"}', values: 0x20}
+      - {series: 'fusee_tls_renewal_rejected{cluster="c",replica="a"}', values: 0 1x19}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m

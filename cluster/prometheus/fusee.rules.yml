@@ -94,9 +94,7 @@ groups:
         annotations:
           summary: 'The certificate of {{ $labels.replica }} ends soon: renew its files'
       - alert: FuseeCertificateRejected
-        expr: >-
-          increase(fusee_tls_reloads_total{result="rejected"}[1h]) > 0
-          unless ignoring (result) increase(fusee_tls_reloads_total{result="ok"}[1h]) > 0
+        expr: fusee_tls_renewal_rejected == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -42,6 +42,8 @@ class Certificate(msgspec.Struct, frozen=True):
     """Unix time."""
     reloads: dict[str, int]
     """How often renewed files were "ok", and "rejected"."""
+    is_rejected: bool = False
+    """The files that lie there now were."""
 
 
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,7 +16,7 @@ import msgspec
 
 from fusee.admin.backups import is_behind, is_cut_off
 from fusee.admin.group_view import BEHIND, CUT_OFF, SET_BACK, flags_of
-from fusee.admin.health import Check, Stage, Vitals, holds
+from fusee.admin.health import Certificate, Check, Stage, Vitals, holds
 from fusee.base.version import __version__
 from fusee.vr.quorum import quorum_size
 from fusee.vr.status import NodeStatus, PeerStatus
@@ -67,6 +67,10 @@ def _of_acks(read: Callable[[PeerStatus], float | None]) -> Read:
             (peer.name,): read(peer) for peer in status.peers if peer.has_acked(status.head_op)
         }
     )
+
+
+def _of_certificate(read: Callable[[Certificate], Samples]) -> Read:
+    return lambda vitals: {} if vitals.certificate is None else read(vitals.certificate)
 
 
 def _by_word(values: Mapping[str, float]) -> Samples:
@@ -151,14 +155,6 @@ def _clocks(vitals: Vitals) -> Samples:
 def _refused(vitals: Vitals) -> Samples:
     ports = {"health": vitals.refused, "node": vitals.status.refused if vitals.status else {}}
     return {(port, reason): count for port in ports for reason, count in ports[port].items()}
-
-
-def _expiry(vitals: Vitals) -> Samples:
-    return {(): vitals.certificate.expires_at_s} if vitals.certificate else {}
-
-
-def _reloads(vitals: Vitals) -> Samples:
-    return _by_word(vitals.certificate.reloads) if vitals.certificate else {}
 
 
 # ---------------------------------------------------------------- the catalogue
@@ -307,8 +303,18 @@ _SECURITY = (
     Metric(
         "fusee_tls_certificate_expiry_timestamp_seconds",
         "When the certificate ends that it shows now.",
-        _expiry,
+        _of_certificate(lambda it: {(): it.expires_at_s}),
     ),
-    Metric("fusee_tls_reloads_total", "Renewed certificates, by result.", _reloads, ("result",)),
+    Metric(
+        "fusee_tls_reloads_total",
+        "Renewed certificates, by result.",
+        _of_certificate(lambda it: _by_word(it.reloads)),
+        ("result",),
+    ),
+    Metric(
+        "fusee_tls_renewal_rejected",
+        "1 while the files of its certificate do not serve, and older ones are in use.",
+        _of_certificate(lambda it: {(): it.is_rejected}),
+    ),
 )
 CATALOGUE = (*_REPLICA, *_GROUP, *_LOG, *_OTHERS, *_SECURITY)

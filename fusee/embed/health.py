@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.embed.assembly import Opening
     from fusee.embed.life import Life
     from fusee.engine.roles import Roles
+    from fusee.io.tls import Tls
     from fusee.io.wakeup import Wake
     from fusee.vr.status import NodeStatus
 
@@ -48,7 +49,7 @@ class Observer:
             replica=None if cluster is None else cluster.me,
             cluster=None if cluster is None else cluster.name,
             group_id=opening.group_id.hex(),
-            certificate=None if tls is None else Certificate(tls.expires_at_s, dict(tls.reloads)),
+            certificate=None if tls is None else _certificate_of(tls),
             stopped=opening.failure,
             loop_silent_ms=self._pulse.feel() if self._pulse is not None else 0.0,
         )
@@ -72,6 +73,10 @@ class Observer:
         # Who leads has made all there is.
         taken_op = status.commit_op if roles.leads else roles.folded_op
         return self._trail.look(taken_op, committed_op, self._clock.monotonic_ns())
+
+
+def _certificate_of(tls: Tls) -> Certificate:
+    return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected)
 
 
 def _why_stopped(life: Life, status: NodeStatus | None) -> str:

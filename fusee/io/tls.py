@@ -59,6 +59,8 @@ class Tls:
         """Read the files. Raises `TlsRefused`."""
         self.reloads = {"ok": 0, "rejected": 0}
         """How reloads have ended."""
+        self.is_rejected = False
+        """The files that lie there now do not serve, and older ones are in use."""
         self.names: frozenset[str]
         self.expires_at_s: float
         """Unix time at which the certificate ends."""
@@ -118,9 +120,11 @@ class Tls:
             loaded = _load(self._files)
         except TlsRefused:
             self.reloads["rejected"] += 1
+            self.is_rejected = True
             raise
         self._take(*loaded)
         self.reloads["ok"] += 1
+        self.is_rejected = False
 
     def _take(
         self, listening: ssl.SSLContext, calling: ssl.SSLContext, certificate: dict[str, Any]

@@ -114,6 +114,7 @@ def test_a_bad_renewal_leaves_the_old_certificate_in_use(authority, tmp_path, sp
         tls.reload()
     assert tls.calling is calling
     assert tls.reloads == {"rejected": 1, "ok": 0}
+    assert tls.is_rejected
 
 
 def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path, caplog):
@@ -136,6 +137,7 @@ def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path,
 
     assert tls.expires_at_s > now_s + 89 * DAY_S
     assert tls.reloads == {"rejected": 1, "ok": 1}
+    assert not tls.is_rejected
 
 
 def test_a_clock_that_was_years_ahead_for_a_moment_silences_no_warning(tmp_path, caplog):
