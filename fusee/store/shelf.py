@@ -192,6 +192,10 @@ class Shelf:
         """Return one of them."""
         self._was_asked = True
         data = self._stores.given.get(known)
+        if data is None and self._snapshots:
+            # Who has the hashes from another donor does not ask for them again.
+            self._export()
+            data = self._stores.given.get(known)
         if data is None:
             self._want_after(checkpoint)  # Its donor has ended, or its disk has lost it.
         return data

@@ -222,3 +222,18 @@ def test_a_shelf_that_has_no_checkpoint_gives_no_empty_one_and_has_one_made() ->
 
     assert shelf.export_chunks(Checkpoint()) is None
     assert shelf.is_wanted
+
+
+def test_who_knows_the_chunks_from_another_donor_is_given_them_without_asking_again(
+    donor: Replica, tmp_path: Path
+) -> None:
+    checkpoint, chunks = given(donor)
+    other = Replica(tmp_path / "other")
+    other.work()
+    assert other.shelf.read_chunk(checkpoint, chunks[0]) is None
+    assert other.work() == checkpoint  # An idle group comes to no other one.
+
+    for known in chunks:
+        assert other.shelf.read_chunk(checkpoint, known) == donor.shelf.read_chunk(
+            checkpoint, known
+        )
