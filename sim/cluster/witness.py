@@ -197,7 +197,8 @@ class Witness(Watcher):
         if core.waking is None:
             for text in (*forgotten(core), *leftover_timers(core)):
                 self._ledger.blame(text)
-        is_following = core.draining and not core.detached
+        # Who hands over drains, too, and may be deposed without knowing it.
+        is_following = not (process.member.roles.leads or core.detached)  # type: ignore[attr-defined]
         if is_following and self._random.random() < COMPARED:
             process.world.marks.hit("check:following")
             self._blame(process, self.compared(process), "following")  # type: ignore[arg-type]
