@@ -56,7 +56,7 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     if now_ns <= since_ns + state.quorum_ns:
         # SD-1: otherwise it is silent, or its heartbeats would hinder the others.
         judge(state, now_ns)
-        beat(state, ready)
+        beat(state, now_ns, ready)
         ask(state, now_ns, ready)
     elif now_ns > since_ns + 2 * state.quorum_ns and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)  # SD-2

@@ -24,14 +24,14 @@ def decide(state: ReplicaState) -> None:
         set_commit(state, decided)
 
 
-def beat(state: ReplicaState, ready: Ready) -> None:
+def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Say that the view goes on, and what is decided."""
     message = Commit(
         epoch=state.epoch,
         view=state.view,
         commit=state.commit,
         head_op=state.head_op,
-        sent_ns=state.beat_ns,
+        sent_ns=now_ns,
         silence_ns=state.silence_ns,
         settled_op=state.checkpoints.settled_op,
         agreed=state.checkpoints.agreed,

@@ -45,13 +45,8 @@ def ask(state: ReplicaState, token: int, now_ns: int, ready: Ready) -> bool:
     head_op = max(state.head_op, state.barrier_op)
     state.reads.append(Read(token, now_ns, head_op))
     if len(state.reads) == 1:
-        _probe(state, now_ns, ready)
+        beat(state, now_ns, ready)
     return True
-
-
-def _probe(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    state.beat_ns = now_ns
-    beat(state, ready)
 
 
 def quorum_ns(state: ReplicaState) -> int:
@@ -76,4 +71,4 @@ def confirm(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     has_progress = len(waiting) < len(state.reads)
     state.reads = waiting
     if waiting and has_progress:
-        _probe(state, now_ns, ready)
+        beat(state, now_ns, ready)

@@ -208,7 +208,8 @@ class ReplicaState(msgspec.Struct):
     A backup that has just come back may hold far less. For operators: nothing is decided by it."""
     is_abdicated: bool = False
     beat_ns: int = 0
-    """When this replica last spoke on its own account."""
+    """When this replica last spoke on its own account. Heartbeats for reads do not count: at its
+    own a primary also asks for repairs and judges the silence, however many reads there are."""
     may_ask_ns: int = 0
     """Nothing is asked of others before that."""
     asked_count: int = 0

@@ -1,0 +1,6 @@
+DESCRIPTION = "A heartbeat for a read puts off the primary's own, and all that it does then (H-1)."
+MODULE = "fusee.vr.deciding"
+FRAGMENT = "    message = Commit(\n"
+INSTEAD = "    state.beat_ns = now_ns\n    message = Commit(\n"
+LEVEL = "protocol"
+SCENARIO = "reads_put_off_no_repair"
