@@ -177,6 +177,7 @@ def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     state.view_since_ns = now_ns
     state.barrier_op = state.head_op
     decide(state)  # Alone the own disk is the quorum, and nobody's ack will follow.
+    checkpoints.settle(state)  # Nor anybody's report of a checkpoint.
     start_others(state, state.others, ready)
 
 

@@ -1,0 +1,6 @@
+DESCRIPTION = "Checkpoints are counted only when somebody reports or makes one (C-4)."
+MODULE = "fusee.vr.installing"
+FRAGMENT = "    checkpoints.settle(state)  # Nor anybody's report of a checkpoint.\n"
+INSTEAD = ""
+LEVEL = "protocol"
+SCENARIO = "one_member_settles_its_checkpoint"
