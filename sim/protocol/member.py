@@ -199,7 +199,7 @@ class Member:
         if self.replica is None:
             return
         if self.paused_until_ns > self.world.now_ns:
-            self.world.at(self.paused_until_ns, self.hear, slot, message)
+            self._put_off(self.hear, slot, message)
             return
         self._do(self.replica.on_message(slot, message, self.now_ns))
 
@@ -208,9 +208,19 @@ class Member:
         if self.replica is None:
             return
         if self.paused_until_ns > self.world.now_ns:
-            self.world.at(self.paused_until_ns, self.connected, slot)
+            self._put_off(self.connected, slot)
             return
         self._do(self.replica.on_connected(slot, self.now_ns))
+
+    def _put_off(self, call: Callable[..., None], *values: Any) -> None:
+        """Call when the pause is over. What waits in the sockets of a process ends with it."""
+        life = self.life
+
+        def wake() -> None:
+            if life == self.life:
+                call(*values)
+
+        self.world.at(self.paused_until_ns, wake)
 
     def disconnected(self, slot: int) -> None:
         """The connection to a member has ended."""

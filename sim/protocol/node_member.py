@@ -194,7 +194,7 @@ class NodeMember(Member):
             self.node.on_message(slot, message)
             self._look()
         elif self.is_up:
-            self.world.at(self.paused_until_ns, self.hear, slot, message)
+            self._put_off(self.hear, slot, message)
 
     def connected(self, slot: int) -> None:
         """Somebody can be spoken to."""
@@ -202,7 +202,7 @@ class NodeMember(Member):
             self.node.on_connected(slot)
             self._look()
         elif self.is_up:
-            self.world.at(self.paused_until_ns, self.connected, slot)
+            self._put_off(self.connected, slot)
 
     def disconnected(self, slot: int) -> None:
         """The connection to a member has ended."""
