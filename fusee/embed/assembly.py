@@ -136,8 +136,8 @@ class Assembly:
         `on_store` is called when `has_new_store` or `wants_mark` is true.
         """
 
-    def come_to_mark(self, state: StoreState) -> None:
-        """The run store stands at a mark of the log, and was flushed. Any thread."""
+    def come_to_mark(self, store_op: int, state: StoreState) -> None:
+        """A run store stands at a mark of the log, and was flushed. Any thread."""
 
     def note_stuck(self, is_stuck: bool) -> None:
         """New work waits for a run store that gets nowhere, or no more."""

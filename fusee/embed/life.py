@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped
@@ -219,7 +220,7 @@ class Life:
             known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
             slowing=Slowing(self._loop, node.slow, self.assembly.note_stuck),
             on_savepoint=self.assembly.note_savepoint,
-            at_mark=self.assembly.come_to_mark,
+            at_mark=partial(self.assembly.come_to_mark, stored.store_op),
             marking=Marking(
                 node, stored.index, self._loop, self.assembly.mark_bytes, self.assembly.wants_mark
             ),

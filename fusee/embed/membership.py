@@ -163,9 +163,9 @@ class MemberAssembly(Assembly):
         self.store.on_new = on_store
         self.thread.attach(self.seat.hear)
 
-    def come_to_mark(self, state: StoreState) -> None:
+    def come_to_mark(self, store_op: int, state: StoreState) -> None:
         """Tell the node of a checkpoint."""
-        self.thread.made(*self.store.come_to_mark(state))
+        self.thread.made(store_op, self.store.come_to_mark(store_op, state))
 
     def note_stuck(self, is_stuck: bool) -> None:
         """Tell the node, which lets another replica lead."""

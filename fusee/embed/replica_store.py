@@ -6,6 +6,7 @@ docs/internals/replication.md). Its node decides that, and its engine goes on wi
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
@@ -38,7 +39,7 @@ class ReplicaStore:
         self.shelf = Shelf(stores)
         self.shelf.on_installed = self._installed
         self.shelf.on_distrusted = self._distrusted
-        self.shelf.on_damaged = self._damaged_snapshot
+        self.shelf.on_damaged = self._damaged
         self.shelf.want_mark = lambda: wake(self._tell)
         self.on_new: Callable[[], object] = _nobody
         """Is told that there is another store, or that a mark is wanted."""
@@ -86,18 +87,17 @@ class ReplicaStore:
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is founded on a log without its beginning needs this one to begin.
             self.shelf.stand_at(self._checkpoint, self._op)
-        return Stored(database, place, Dues(), lambda: self._damaged(place))
+        return Stored(database, place, Dues(), partial(self._damaged, self._op), self._op)
 
-    def _damaged(self, place: Place) -> None:
-        """Any thread: damage was met in a store that is in use. Others have it whole, and now."""
-        place.condemn()
-        if not (self._is_alone or self.has_new):
-            self._ruin(self._op)
+    def _damaged(self, store_op: int) -> None:
+        """Any thread: damage was met in a store. Others have it whole, and now.
 
-    def _damaged_snapshot(self, store_op: int) -> None:
-        """Any thread: the same in what was to be given to others, which may outlive its store."""
+        A snapshot that was to be given to them, or a transaction, may outlive its store.
+        """
         if store_op == self._op:
-            self._damaged(self._stores.place(store_op))
+            self._stores.place(store_op).condemn()
+            if not (self._is_alone or self.has_new):
+                self._ruin(store_op)
 
     def _distrusted(self) -> None:
         """Any thread: the store that the node has is wrong; the engine may not have it yet."""
@@ -118,11 +118,12 @@ class ReplicaStore:
         """Have the next process make up for the store in force."""
         self._stores.place(self._op).condemn()
 
-    def come_to_mark(self, state: StoreState) -> tuple[int, Checkpoint]:
-        """Any thread: the store stands at a mark. Return what the node is to be told."""
-        checkpoint, store_op = checkpoint_at(state), self._op  # It may be exchanged meanwhile.
-        self.shelf.come_to_mark(checkpoint, store_op)
-        return store_op, checkpoint
+    def come_to_mark(self, store_op: int, state: StoreState) -> Checkpoint:
+        """Any thread: a store stands at a mark. Return what the node is to be told."""
+        checkpoint = checkpoint_at(state)
+        if store_op == self._op:
+            self.shelf.come_to_mark(checkpoint, store_op)
+        return checkpoint
 
     # ------------------------------------------------------------ another one
 

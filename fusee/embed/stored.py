@@ -85,9 +85,12 @@ class Stored:
         place: Place,
         dues: Dues | None = None,
         on_damage: Callable[[], object] | None = None,
+        store_op: int = 0,
     ) -> None:
         """`on_damage` is called where damage is met, on any thread, instead of `place.condemn`."""
         self.database = database
+        self.store_op = store_op
+        """Which of a replica's stores this is: its last transaction may outlast an exchange."""
         self.on_damage = on_damage or place.condemn
         self.index = Reader(place.connect(), database.state, self.on_damage)
         self.recovery = Recovery(SHARD_COUNT, dues, self.index)

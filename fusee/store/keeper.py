@@ -203,12 +203,12 @@ class Keeper:
     def close(self, *, is_replaced: bool = False) -> None:
         """Apply what is in the queue, make it durable, and let go of the database. Bounded.
 
-        What a failing or hanging disk does not take is in the log. Nothing is written any more
-        where another store has taken the place of this one.
+        What a failing or hanging disk does not take is in the log. Where another store has taken
+        the place of this one nothing is written any more, and nothing waited for: the loop goes on.
         """
         self._stop_timer()
         self._is_closed = True
-        if self._working is not None:
+        if self._working is not None and not is_replaced:
             self._working.join(CLOSE_S_MAX)
             self._receive()
         if is_replaced or isinstance(self.failure, RunStoreDamaged):

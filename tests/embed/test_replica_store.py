@@ -138,7 +138,7 @@ def test_damage_that_is_met_for_another_replica_ruins_that_store_and_no_later_on
     stored = store.open()
     stored.database.connection.execute("UPDATE runs SET status = 2")
     assert store.shelf.export_chunks(Checkpoint()) is None
-    _, checkpoint = store.come_to_mark(stored.database.state)
+    checkpoint = store.come_to_mark(taken, stored.database.state)
     stored.close()
     if is_replaced:
         store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
@@ -148,6 +148,22 @@ def test_damage_that_is_met_for_another_replica_ruins_that_store_and_no_later_on
 
     assert ruined == ([] if is_replaced else [taken])
     assert len(list(tmp_path.glob("*-damaged"))) == len(ruined)
+
+
+def test_what_the_last_transaction_of_a_store_meets_is_no_news_of_the_next(tmp_path: Path) -> None:
+    files, log = StoreFiles(tmp_path), RunLog()
+    store, ruined = of_three(files, built(files, log))
+    old = store.open()
+    store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
+    store.exchange().close()
+    assert store.shelf.export_chunks(Checkpoint()) is None
+
+    store.come_to_mark(old.store_op, old.database.state)
+    old.index.note(RunStoreDamaged("a row is damaged"))
+
+    assert store.shelf.is_wanted
+    assert ruined == list(tmp_path.glob("*-damaged")) == []
+    old.close()
 
 
 class AllApplied:

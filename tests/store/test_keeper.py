@@ -31,9 +31,7 @@ APPLY_US = 1_000
 class Kept:
     """A keeper in virtual time, with the log that it is fed from."""
 
-    def __init__(
-        self, database: Any = None, apply_us: int = APPLY_US, aside: type[SimAside] = SimAside
-    ) -> None:
+    def __init__(self, database: Any = None, apply_us: int = APPLY_US) -> None:
         self.scheduler = Scheduler()
         self.disk = StoreDisk()
         self.log = RunLog()
@@ -51,7 +49,7 @@ class Kept:
             loop=loop,
             wake=loop.call_soon_threadsafe,
             clock=self,
-            run_aside=lambda work, name: aside(self.scheduler, apply_us, work),
+            run_aside=lambda work, name: SimAside(self.scheduler, apply_us, work),
             read=self.read,
             on_savepoint=lambda op, batch_hash: self.saved.append(op),
             at_mark=lambda state: self.marks.append(state.applied_op),
@@ -362,15 +360,8 @@ def test_closing_applies_the_rest_and_makes_it_durable() -> None:
     assert open_database(kept.disk, GROUP_ID, base_op=0).state.applied_op == 2
 
 
-class Hanging(SimAside):
-    """Work that outlasts whoever waits for it."""
-
-    def join(self, timeout: float | None = None) -> None:
-        pass
-
-
-def test_a_writer_that_outlasts_its_store_keeps_its_database_and_tells_nobody() -> None:
-    kept = Kept(apply_us=60_000_000, aside=Hanging)
+def test_the_writer_of_a_store_that_is_replaced_is_not_waited_for_and_tells_nobody() -> None:
+    kept = Kept(apply_us=60_000_000)
     kept.feed_run("a")
     kept.keeper.feed([kept.log.mark()])
     kept.run_for(2 * PACE_S)
