@@ -105,7 +105,7 @@ def _status(vitals: Vitals) -> Samples:
 
 
 def _is_primary(vitals: Vitals) -> bool:
-    return holds(Check.ENGINE, vitals) and holds(Check.PRIMARY, vitals)
+    return all(holds(check, vitals) for check in (Check.ENGINE, Check.SERVING, Check.PRIMARY))
 
 
 def _has_primary(vitals: Vitals) -> bool:

@@ -118,16 +118,19 @@ class Pump:
         core.turning = self._scheduled = False
         if timers.live:
             self._arm_timer()
-        if ((ready or due) and not core.draining and not node.is_full) or node.can_flush:
+        if ((ready or due) and self._may_turn) or node.can_flush:
             self.wake()
         elif not is_instant and self._seal is None:
             self._arm_seal(self._seal_delay_s)
         self._on_turned()
 
+    @property
+    def _may_turn(self) -> bool:
+        return not (self._core.draining or self._node.is_full)
+
     def _gathers(self, gathering: Gathering, turns_left: int) -> bool:
         """Turns that cannot run now are not waited for."""
-        core = self._core
-        turns_ahead = 0 if core.draining or self._node.is_full else len(core.ready)
+        turns_ahead = len(self._core.ready) if self._may_turn else 0
         return gathering.goes_on(self.turns_max - turns_left, turns_ahead)
 
     def _turn(self, turns_max: int) -> int:

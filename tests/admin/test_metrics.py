@@ -195,6 +195,10 @@ def test_an_engine_without_a_group_says_how_it_is(of, status, leads):
     assert found.get("fusee_replica_is_primary") == found.get("fusee_replica_has_primary") == leads
 
 
+def test_an_engine_that_closes_takes_no_calls_and_so_is_no_primary():
+    assert scrape(Vitals(stage=Stage.CLOSING, leads=True)).get("fusee_replica_is_primary") == 0
+
+
 @given(vitals_of)
 def test_whatever_a_replica_is_in_each_series_comes_once_and_names_it(of):
     found = scrape(replace(of, cluster='or"ders\n', replica="a"))
