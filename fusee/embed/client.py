@@ -310,6 +310,8 @@ class Client:
         return await self._found(lambda finding: finding.count(wanted))
 
     async def _found(self, ask: Callable[[Finding], Coroutine[Any, Any, T]]) -> T:
+        # First, for then the engine has heard of all that its node had decided (FR-2).
+        await self._confirmed()
         self._check_usable()
         assert self.finding is not None, "an engine without a run store lists nothing"
         future: asyncio.Future[T] = self._loop.create_future()
@@ -326,14 +328,12 @@ class Client:
         asking = self._loop.create_task(ask(self.finding))
         asking.add_done_callback(take)
         try:
-            found = await self._heard(future)
+            return await self._heard(future)
         except Exception:
             self._check_usable()  # The store may be closed because another replica leads.
             raise
         finally:
             asking.cancel()
-        await self._confirmed()
-        return found
 
     async def result(
         self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None

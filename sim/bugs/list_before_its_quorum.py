@@ -1,0 +1,8 @@
+DESCRIPTION = "A primary lists what its engine has heard of, and asks nobody (FR-2, Q-1)."
+MODULE = "fusee.embed.client"
+FRAGMENT = """decided (FR-2).
+        await self._confirmed()
+"""
+INSTEAD = "decided (FR-2).\n"
+LEVEL = "cluster"
+SCENARIO = "lists_know_what_the_node_has_decided"
