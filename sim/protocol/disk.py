@@ -176,9 +176,8 @@ class MemberDisk:
         self.bracket = (install.view, install.start)
 
     def _begin_at(self, checkpoint: Checkpoint) -> None:
-        """Let the log begin behind a checkpoint, with nothing in it."""
-        missing = range(len(self.frames) + 1, checkpoint.op)
-        self.frames = [*self.frames[: checkpoint.op - 1], *(Frame(_unseen(op)) for op in missing)]
+        """Let the log begin behind a checkpoint. What it held may be of a view that was dropped."""
+        self.frames = [Frame(_unseen(op)) for op in range(1, checkpoint.op)]
         self.frames.append(Frame(_unseen(checkpoint.op, checkpoint.hash)))
         self.checkpoint = checkpoint
         MemberDisk.let_go(self, checkpoint.op)
