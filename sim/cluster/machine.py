@@ -12,13 +12,13 @@ from fusee.log.superblock import Member
 from fusee.testing.device import SimDevice
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import number
-from fusee.testing.world import World
 from fusee.vr.table import FIRST_EPOCH
 from sim.cluster.platters import Platters
 from sim.cluster.process import ReplicaProcess
 from sim.cluster.sockets import PORT, host_of
 from sim.cluster.stores import MortalStores
 from sim.full.witness import LATE_BATCHES
+from sim.mortal import StoreWorld
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def founders(count: int) -> tuple[Member, ...]:
     )
 
 
-class Machine(World):
+class Machine(StoreWorld):
     """A world for one replica, beside those of the others."""
 
     process: ReplicaProcess | None
@@ -64,10 +64,6 @@ class Machine(World):
         """How often the disk has lost something when a process comes back."""
         self.platters = Platters(self.disk)
         self.stores = MortalStores(self)
-        self.store_fail = 0.0
-        """How often the disk fails under a transaction of the run store."""
-        self.was_store_hurt = False
-        """Whether its disk has ever lost a run store, or failed under one."""
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
         new = new_member(Founded(GROUP), self.members, slot)

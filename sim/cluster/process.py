@@ -7,7 +7,6 @@ Everything is the product's: `Engine`, `Seat`, `NodeThread`, `GroupNode`, `Group
 from __future__ import annotations
 
 import asyncio
-import sqlite3
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -27,11 +26,11 @@ from fusee.embed.replica_store import ReplicaStore
 from fusee.engine.commitlog import Leading
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
-from fusee.testing.process import Process
 from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
+from sim.mortal import StoreProcess
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -44,7 +43,6 @@ if TYPE_CHECKING:
     from fusee.node.news import News
     from fusee.node.store_line import Shelf
     from fusee.node.transport import Transport
-    from fusee.testing.threads import SimAside
     from fusee.vr.messages import AnyMessage
     from sim.cluster.machine import Machine
 
@@ -118,7 +116,7 @@ class SimNode(NodeThread):
         super()._publish(news)
 
 
-class ReplicaProcess(Process):
+class ReplicaProcess(StoreProcess):
     """One life of one replica."""
 
     world: Machine
@@ -126,49 +124,7 @@ class ReplicaProcess(Process):
 
     def __init__(self, *args: Any) -> None:
         self.node_loop: ThreadLoop | None = None
-        self.is_store_hanging = False
-        """Whether transactions of its run store neither end nor fail."""
-        self.is_store_full = False
-        self._thread = ""
-        """Which of the threads beside the loops is at work."""
         super().__init__(*args)
-
-    def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
-        if name == "fusee-store" and self.is_store_hanging:
-            self.world.marks.hit("store:hanging")
-            work = partial(self._run_later, work, name)
-        return super()._run_aside(partial(self._work_as, work, name), name)
-
-    def _work_as(self, work: Callable[[], None], name: str) -> None:
-        self._thread = name
-        try:
-            work()
-        finally:
-            self._thread = ""
-
-    def _run_later(self, work: Callable[[], None], name: str) -> None:
-        self._run_aside(work, name)
-
-    def on_store_write(self, *, is_saved: bool) -> None:
-        """A run store is about to commit, or has flushed: the process may die, the disk fail."""
-        if self._thread == "fusee-checkpoints":
-            self.point("building")
-            return
-        self.point("saved" if is_saved else "applied")
-        if is_saved or self._thread != "fusee-store":
-            return
-        world = self.world
-        if self.is_store_full:
-            world.marks.hit("fault:store-full")
-            raise _failure(sqlite3.SQLITE_FULL)
-        if world.store_fail and world.random.random() < world.store_fail:
-            world.marks.hit("fault:store-error")
-            world.was_store_hurt = True
-            raise _failure(sqlite3.SQLITE_IOERR)
-
-    def mend_store(self) -> None:
-        """Let transactions succeed again."""
-        self.is_store_full = self.is_store_hanging = False
 
     def point(self, name: str) -> None:
         """Pass a named point; the writes that put another store in force are one more."""
@@ -275,12 +231,6 @@ class ReplicaProcess(Process):
         if self.node_loop is not None:
             with self.world.unwinding():
                 self.node_loop.discard()
-
-
-def _failure(code: int) -> sqlite3.Error:
-    error = sqlite3.OperationalError("the disk takes nothing")
-    error.sqlite_errorcode = code
-    return error
 
 
 def _nothing() -> None:

@@ -1,10 +1,9 @@
 """The run stores of one machine, and the points at which its process may die over them.
 
-applied     a transaction is whole, and not committed
-saved       a savepoint is durable, and nobody was told
+Beside those of `sim.mortal`:
+
 exported    a chunk was laid down for another replica
 staged      a chunk of another replica was laid down
-building    before each commit of a store that is made of chunks, and behind the last
 flipping    before, in and behind each write of a log that has such a store in hand
 removing    a store is about to go: a half-made one, or one that was replaced
 """
@@ -13,7 +12,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.store_disk import ChunkMemory, StoreDisk, StoreDisks
+from fusee.testing.store_disk import ChunkMemory
+from sim.mortal import WatchedStores
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -46,18 +46,15 @@ class MortalChunks(ChunkMemory):
         self.keep([known for known in self._chunks if self._machine.random.random() < 0.5])
 
 
-class MortalStores(StoreDisks):
-    """Tells the process of its machine of all that is written."""
+class MortalStores(WatchedStores):
+    """The stores of a replica, and the chunks that it gives and takes."""
+
+    _machine: Machine
 
     def __init__(self, machine: Machine) -> None:
-        super().__init__()
-        self._machine = machine
+        super().__init__(machine)
         self._chunks = MortalChunks(machine, "exported"), MortalChunks(machine, "staged")
         self.given, self.taken = self._chunks
-
-    def place(self, store_op: int) -> StoreDisk:
-        """Return one of the databases."""
-        return self._disks.setdefault(store_op, StoreDisk(self._before))
 
     def remove(self, store_op: int) -> None:
         """Pass the point, and remove one of them."""
@@ -69,8 +66,3 @@ class MortalStores(StoreDisks):
         super().crash(choose)
         for chunks in self._chunks:
             chunks.crash()
-
-    def _before(self, sql: str) -> None:
-        process = self._machine.process
-        if process is not None and sql.startswith(("COMMIT", "PRAGMA wal_checkpoint")):
-            process.on_store_write(is_saved=sql != "COMMIT")

@@ -44,9 +44,7 @@ class Turmoil:
         self._network.is_sound = True
         for machine in self._machines:
             machine.heal()
-            machine.rot = machine.store_fail = 0.0
-            if machine.process is not None:
-                machine.process.mend_store()
+            machine.rot = 0.0
 
     # ------------------------------------------------------------ whom
 
@@ -143,13 +141,10 @@ class Turmoil:
 
     def _store(self) -> bool:
         """Let the disk under a run store hang or be full for a while."""
-        process, random = self._one(), self._random
-        if process is None:
-            return False
-        process.is_store_full = random.random() < 0.5
-        process.is_store_hanging = not process.is_store_full
-        self._network.after(random.choice([400_000, 2_000_000]), process.mend_store)
-        return True
+        process = self._one()
+        if process is not None:
+            process.hold_store(self._random, (400_000, 2_000_000))
+        return process is not None
 
     def _handover(self) -> bool:
         leading = [process for process in self._open() if process.leads]

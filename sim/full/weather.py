@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 FAMILIES: Final = (
     "crash", "flush-fail", "garbage", "damage", "evict", "clock", "slow", "ties", "close",
-    "stall",
+    "stall", "store",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 
@@ -34,6 +34,8 @@ class Weather:
     settings: Settings = field(default_factory=Settings)
     stall: float = 0.0
     """How often the loop stands still between two iterations."""
+    store_faults: int = 0
+    """How often the disk under the run store is full, hangs or fails."""
 
 
 def draw_weather(random: Random, without: frozenset[str]) -> Weather:
@@ -49,7 +51,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
     points = (
         ("before-write", 1.0), ("in-write", 1.5), ("after-write", 1.0), ("append", 0.5),
         ("iteration", 0.05), ("before-call", 0.5), ("after-call", 1.5), ("before-ack", 2.0),
-        ("after-ack", 1.0),
+        ("after-ack", 1.0), ("applied", 1.5), ("saved", 4.0),
     )  # fmt: skip
     for point, share in points:
         if (not is_swarm or random.random() < 0.6) and "crash" not in without:
@@ -83,4 +85,5 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
             drift_ppm=draw_drift_ppm(random) * family("clock"),
         ),
         random.choice([0.005, 0.1]) if family("stall") else 0.0,
+        random.choice([1, 2]) if family("store") else 0,
     )

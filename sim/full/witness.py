@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.process import Process
     from sim.full.service import LoggingService
+    from sim.full.stores import StoreTrouble
     from sim.full.weather import Weather
 
 DOOMED: Final = 0.5
@@ -65,6 +66,7 @@ class Witness(Watcher):
         self._views = Views()
         self._random = random
         self.world: World
+        self.store_trouble: StoreTrouble
         self.counters: Counter[str] = Counter()
         self._handed = Handed()
         self._is_read = False
@@ -92,6 +94,7 @@ class Witness(Watcher):
         self._is_replayed = self._handed.has_frame = False
         process.device.watcher = self._handed
         self._ledger.life = process.number
+        self.store_trouble.on_boot()
         if self.world.lives > 1 and self._random.random() < self._weather.damage:
             self._damage()
         if not self._is_read:
@@ -114,6 +117,8 @@ class Witness(Watcher):
 
     def on_open(self, process: Process) -> None:
         """Hold what has been recovered against the whole log."""
+        for text in self.store_trouble.on_open():
+            self._ledger.blame(text)
         if self._is_blind:
             # Damage that did not keep the engine from opening lies where it need not read (RS-12).
             self.world.marks.hit("opened-behind-damage")
@@ -221,6 +226,8 @@ class Witness(Watcher):
         core = process.engine.life.core
         if core.table.open_count > len(core.table.open_runs()):
             self.world.marks.hit("run:only-stored")
+        if process.engine.life.filing.slowing.is_slowed:  # type: ignore[union-attr]
+            self.world.marks.hit("store:slowed")
         random = self._random
         for text in (*forgotten(core), *leftover_timers(core)):
             self._ledger.blame(text)
@@ -247,6 +254,8 @@ class Witness(Watcher):
         log = process.engine.life.assembly.log if process.has_opened else None
         if log is not None and log.superblock.base.op:
             self.world.marks.hit("log:let-go")
+        for text in self.store_trouble.on_end(process):  # type: ignore[arg-type]
+            self._ledger.blame(text)
         refusal = process.refusal
         if refusal is not None:
             self._refused(process, refusal)
@@ -263,6 +272,9 @@ class Witness(Watcher):
         disk = self.world.disk
         self.world.marks.hit("refused-to-open")
         self.counters["refusals_to_open"] += 1
+        if self.store_trouble.mends(refusal):
+            process.refusal = None
+            return
         if not disk.has_damage():
             self._ledger.blame(f"opening refused a sound disk: {refusal}")
             return

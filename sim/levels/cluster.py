@@ -25,6 +25,7 @@ from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
 from sim.full.happened import HAPPENINGS, happened
 from sim.judging import is_cut_short
+from sim.mortal import STORE_MARKS
 from sim.protocol.calm import Calm
 from sim.workloads.clients import Client
 from sim.workloads.programs import Author
@@ -48,8 +49,8 @@ MARKS: Final = (
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
     *HAPPENINGS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
-    "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
-    "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
+    "step:timed-out", "log:let-go", "store:exchanged", *STORE_MARKS,
+    "store:given-up", "check:checkpoint",
     "replace:again", "replace:done", "replace:elsewhere", "replace:by-log", "replace:by-store",
     "replace:blank-meanwhile", "fault:clock-back", "fault:clock-of-primary", "run:past-retention",
 )  # fmt: skip

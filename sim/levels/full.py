@@ -19,13 +19,14 @@ from fusee.testing.checkers.timers import early_timers
 from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.plan import POINTS, Peace, RandomPlan
 from fusee.testing.seeds import stream
-from fusee.testing.world import World
 from sim.full.happened import HAPPENINGS, happened
 from sim.full.service import LoggingService
 from sim.full.spread import SpreadPlan
+from sim.full.stores import StoreTrouble
 from sim.full.weather import FAMILIES, draw_weather
 from sim.full.witness import Witness, is_settled
 from sim.judging import is_cut_short
+from sim.mortal import COMMIT_POINTS, STORE_MARKS, StoreWorld
 from sim.workloads.clients import Client
 from sim.workloads.interpreter import workflows
 from sim.workloads.programs import Author
@@ -40,13 +41,13 @@ WORKLOADS: Final = ("programs",)
 WORK: Final = {"workflows": 20, "steps": 60, "recoveries": 3, "crashes": 3, "late_crashes": 3}
 """What the median seed must do at least, or the campaign is idle."""
 MARKS: Final = (
-    *(f"death:{point}" for point in POINTS),
+    *(f"death:{point}" for point in (*POINTS, *COMMIT_POINTS)),
     "fault:write-error", "fault:damage", "fault:garbage", "fault:evict", "fault:evict-at-work",
     "fault:close", "fault:clock", "fault:clock-back", "check:rebuilt", "check:unread",
     "refusal:AlreadyRunning", "refusal:AlreadyFinished", "refusal:WorkflowFinished",
     "mode:inline", "mode:thread", "mode:buffered", "refused-to-open",
     "run:only-stored", "log:let-go", "fault:stall", "fault:clock-at-work", "check:recovered",
-    *HAPPENINGS, "step:timed-out",
+    *HAPPENINGS, "step:timed-out", *STORE_MARKS, "store:refused", "store:slowed",
 )  # fmt: skip
 HEALED_S: Final = 400_000.0
 """How much virtual time everything has to end in, once there is peace."""
@@ -83,7 +84,7 @@ class Seed:
         self._draws = stream(seed, "calls")
         self.witness = Witness(self.ledger, self.service, self.weather, stream(seed, "witness"))
         self.registry = Registry(workflows(self.service))
-        self.world = World(
+        self.world = StoreWorld(
             seed,
             lambda: self.registry,
             plan=SpreadPlan(
@@ -97,6 +98,9 @@ class Seed:
             events_max=options.events_max,
         )
         self.service.world = self.witness.world = self.world
+        self.store_trouble = self.witness.store_trouble = StoreTrouble(
+            self.world, stream(seed, "store"), self.weather.store_faults
+        )
         draws = stream(seed, "clients")
         self.clients = self._clients(draws, draws.randint(1, options.clients_max))
 
@@ -120,11 +124,13 @@ class Seed:
         calls = max(8, 100 // len(self.clients))
         work = [asyncio.ensure_future(client.work(calls)) for client in self.clients]
         closing = asyncio.ensure_future(self._close_at_times())
+        hurting = asyncio.ensure_future(self.store_trouble.rage())
         for _ in range(FAULTS_S):
             # A pause between two lives is not counted: it may be an hour.
             await self.world.serving()
             await self.world.sleep(1.0)
         await closing
+        await hurting
         self.world.heal()
         self.weather.damage = self.weather.evict = self.weather.stall = 0.0
         self.weather.clock_us = 0

@@ -23,7 +23,7 @@ from sim.levels import cluster, full
 from sim.levels.full import Options
 from tests.testing.test_findings import go, waits
 
-ONE_LIFE = frozenset({"crash", "flush-fail", "close", "damage", "garbage"})
+ONE_LIFE = frozenset({"crash", "flush-fail", "close", "damage", "garbage", "store"})
 
 
 @pytest.mark.parametrize(("uses_thread", "mark"), [(True, "mode:thread"), (False, "mode:inline")])
@@ -176,6 +176,16 @@ def test_not_each_damage_is_a_cause_to_refuse(offset, is_cause):
     world.abandon()
 
     assert ("without cause" in str(lived.ledger.violations)) != is_cause
+
+
+def test_a_store_that_is_there_is_no_cause_to_refuse():
+    lived = full.Seed(1, Options(without=ONE_LIFE))
+    process = lived.world.run(lived.world.serving())
+    process.refusal = DirectoryRefused("runs.db cannot be used: it is missing")
+
+    lived.world.abandon()
+
+    assert "refused a sound disk" in str(lived.ledger.violations)
 
 
 @pytest.mark.parametrize("level", [full, cluster])
