@@ -1,11 +1,14 @@
 """Frames: how messages follow one another on a byte stream between two processes.
 
-    "fz" | version 1 | kind 1 | body length 4, little endian | body
+    "fz" | version 1 | kind 1 | body length 4 | CRC of the body 4 | CRC of all before 4 | body
 
 A receiver believes nothing: a wrong first byte, another version, an unknown kind or a length
 over the limit is refused with a named reason as soon as it is seen, and nothing is allocated
-for bytes that have not come. A stream on one host loses no bytes, so a frame has no checksum;
-what travels between hosts brings its own.
+for bytes that have not come. Numbers are little endian.
+
+Without TLS only TCP's 16 bits protect a stream. The header has a checksum of its own: who believed
+a length that has grown would wait for the rest, and take all later frames for it. Messages and
+calls bring a checksum that is keyed with their group; the CRC of their body is 0.
 
 An answer may be longer than a frame: it comes as PARTs and ends with LAST.
 """
@@ -15,6 +18,7 @@ from __future__ import annotations
 import struct
 from enum import IntEnum, StrEnum
 from typing import TYPE_CHECKING
+from zlib import crc32
 
 import msgspec
 
@@ -25,7 +29,9 @@ if TYPE_CHECKING:
 
 MAGIC = b"fz"
 VERSION = 1
-_HEADER = struct.Struct("<2sBBI")
+_START = struct.Struct("<2sBBI")
+_FIELDS = struct.Struct("<2sBBII")
+_HEADER = struct.Struct("<2sBBIII")
 HEADER_SIZE = _HEADER.size
 
 
@@ -79,7 +85,16 @@ def encode_frame(kind: FrameKind, *parts: bytes | memoryview) -> bytes:
     """Return one frame; its body is the parts, which are copied once."""
     size_bytes = sum(map(len, parts))
     assert size_bytes <= WIRE_FRAME_BYTES_MAX, f"a frame of {size_bytes} bytes passed its checks"
-    return b"".join((_HEADER.pack(MAGIC, VERSION, kind, size_bytes), *parts))
+    fields = _FIELDS.pack(MAGIC, VERSION, kind, size_bytes, _crc_of(kind, *parts))
+    return b"".join((fields, crc32(fields).to_bytes(4, "little"), *parts))
+
+
+def _crc_of(kind: int, *parts: bytes | memoryview) -> int:
+    crc = 0
+    if kind not in _KEYED:
+        for part in parts:
+            crc = crc32(part, crc)
+    return crc
 
 
 def encode_parts(body: bytes, part_bytes_max: int = WIRE_PART_BYTES_MAX) -> Iterator[bytes]:
@@ -122,12 +137,16 @@ class FrameDecoder:
             raise self._give_up(fault)
         if len(buffer) < HEADER_SIZE:
             return None
-        _, _, kind, body_bytes = _HEADER.unpack_from(buffer)
+        _, _, kind, body_bytes, body_crc, header_crc = _HEADER.unpack_from(buffer)
+        if header_crc != crc32(buffer[: _FIELDS.size]):
+            raise self._give_up(FrameFault.DAMAGED)
         end = HEADER_SIZE + body_bytes
         if len(buffer) < end:
             return None
         with memoryview(buffer) as view:
             body = bytes(view[HEADER_SIZE:end])
+        if body_crc != _crc_of(kind, body):
+            raise self._give_up(FrameFault.DAMAGED)
         del buffer[:end]
         return Frame(FrameKind(kind), body)
 
@@ -147,8 +166,8 @@ class FrameDecoder:
             return FrameFault.OTHER_VERSION
         if len(buffer) > 3 and buffer[3] not in _KINDS:
             return FrameFault.UNKNOWN_KIND
-        if len(buffer) >= HEADER_SIZE:
-            body_bytes = _HEADER.unpack_from(buffer)[3]
+        if len(buffer) >= _START.size:
+            body_bytes = _START.unpack_from(buffer)[3]
             if body_bytes > self.body_bytes_max:
                 return FrameFault.TOO_LARGE
         return None
@@ -160,3 +179,4 @@ class FrameDecoder:
 
 
 _KINDS = frozenset(FrameKind)
+_KEYED = frozenset((FrameKind.MESSAGE, FrameKind.CALL))

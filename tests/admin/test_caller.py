@@ -15,7 +15,7 @@ from fusee.admin.asked import Heard, Trouble, Unheard
 from fusee.admin.caller import NoAnswer, ask_group
 from fusee.admin.caller import ask as ask_for
 from fusee.base.limits import VISITS_MAX
-from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
+from fusee.wire.frame import HEADER_SIZE, FrameDecoder, FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.operators import AskHistory, AskStanding, No, decode_answer, encode
 from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
@@ -193,7 +193,7 @@ async def test_what_is_no_question_ends_the_visit_by_name(data, text):
         reader, writer = await asyncio.open_connection(*address.split(":"))
         writer.write(HELLO + data)
         said = await reader.read()
-        answer = decode_answer(said[said.rindex(b"fz") + 8 :])
+        answer = decode_answer(said[said.rindex(b"fz") + HEADER_SIZE :])
         assert isinstance(answer, No)
         assert answer.text.startswith(text)
         writer.close()

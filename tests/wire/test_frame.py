@@ -97,6 +97,30 @@ def test_a_flipped_bit_never_gives_more_than_was_sent(sent, bit, place):
     assert fault is None or isinstance(fault, FrameFault)
 
 
+def flips(frame, size_bytes):
+    """The frame with each bit of its first bytes flipped, one at a time."""
+    for bit in range(8 * size_bytes):
+        changed = bytearray(frame)
+        changed[bit // 8] ^= 1 << bit % 8
+        yield bytes(changed)
+
+
+@pytest.mark.parametrize("kind", FrameKind)
+def test_nobody_waits_for_the_body_of_a_damaged_header(kind):
+    for data in flips(encode_frame(kind, b"some words"), HEADER_SIZE):
+        decoder = FrameDecoder()
+        decoder.feed(data[:HEADER_SIZE])
+        with pytest.raises(BadFrame):
+            decoder.take()
+
+
+@pytest.mark.parametrize("kind", sorted({*FrameKind} - {FrameKind.MESSAGE, FrameKind.CALL}))
+def test_no_damaged_hello_question_or_answer_is_handed_on(kind):
+    frame = encode_frame(kind, b"some ", b"words")
+
+    assert [data for data in flips(frame, len(frame)) if read([data])[0]] == []
+
+
 @pytest.mark.parametrize(
     ("header", "fault"),
     [

@@ -19,7 +19,7 @@ from fusee.log.superblock import (
     encode_copy,
     store,
 )
-from fusee.wire.frame import BadFrame, FrameKind, encode_frame
+from fusee.wire.frame import HEADER_SIZE, BadFrame, FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refused
 from fusee.wire.operators import (
     AskStanding,
@@ -163,7 +163,7 @@ def hello(format: int = ADMIN_FORMAT) -> bytes:
 
 
 def said_by(session: Session) -> AdminWelcome | Refused:
-    body = session.take_output()[8:]
+    body = session.take_output()[HEADER_SIZE:]
     return msgspec.msgpack.decode(body, type=AdminWelcome | Refused)
 
 

@@ -71,7 +71,6 @@ def test_no_flipped_bit_becomes_another_message(message, place, bit):
     data[place % len(data)] ^= 1 << bit
 
     heard = listener.receive(bytes(data))
-    listener.finish()
 
     assert not heard
     assert listener.ended is not None
