@@ -98,6 +98,8 @@ class WholeGroup:
     def check(self) -> None:
         """Look at everything once more, at the end. What is wrong is in the ledger."""
         self.witness.check_end()
+        if self.network.noise is not None:
+            self.network.noise.check_end()
         facts = self.ledger.facts
         self.ledger.check(facts)
         for text in (*early_timers(facts), *torn_messages(facts)):

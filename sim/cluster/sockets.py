@@ -3,6 +3,7 @@
     bytes arrive in order, some time later      nothing is lost while a connection lives
     a cut link holds them back                  until it is mended, or the connection breaks
     a process that dies hangs up                or its machine is gone, and says nothing
+    a bit may flip                              `sim/cluster/noise.py`
 
 Links are cut in one direction or both. A connection over which nothing passes breaks after the
 time that the product asks of its sockets.
@@ -13,12 +14,15 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
+from sim.cluster.noise import Flipped
+
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
     from fusee.testing.scheduler import Event, Scheduler
     from sim.cluster.loops import ThreadLoop
+    from sim.cluster.noise import Noise
 
 SILENT_US: Final = 2_500_000
 """So long a connection lives on which nothing passes."""
@@ -73,6 +77,7 @@ class Network:
         """From whom to whom nothing passes."""
         self.ends: dict[End, None] = {}
         self.is_sound = False
+        self.noise: Noise | None = None
         self._random = random
         self._mean_us = mean_us
         self._stall = stall
@@ -267,7 +272,9 @@ class End:
         if self._is_full and self._waiting_bytes < FULL_BYTES // 4:
             self._is_full = False
             self._loop.call_soon(self._resume)
-        other = self.other
+        other, noise = self.other, self._network.noise
+        if data and noise is not None and not self._network.is_sound:
+            data = noise.carry(data)
         if not data:
             other.lose()
         elif other.is_over:
@@ -282,7 +289,11 @@ class End:
             self.protocol.resume_writing()
 
     def _receive(self, data: bytes) -> None:
-        if not self.is_over:
+        if self.is_over:
+            return
+        if isinstance(data, Flipped):
+            data.noise.deliver(self, data, self._loop)
+        else:
             self.protocol.data_received(data)
 
     # ------------------------------------------------------------ the end

@@ -19,7 +19,7 @@ FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
     "handover", "kill", "lose-disk", "pause", "reset", "retention", "rot", "slow", "stall",
-    "store",
+    "store", "corrupt",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
@@ -54,6 +54,8 @@ class Weather:
     delay_us: int
     stall: float
     """How often a packet is lost, and comes again much later."""
+    corrupt: float
+    """How often a bit of one flips."""
     kept_batches: int
     """So many decided batches are in memory for who is late; all others are asked of disks."""
     has_big: bool
@@ -97,6 +99,7 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         away_s=random.choice([None, None, 0.5, FAULTS_S]),
         delay_us=random.choice([50, 300, 2_000]),
         stall=random.choice([0.001, 0.01]) if family("stall") else 0.0,
+        corrupt=random.choice([0.001, 0.003, 0.01]) if family("corrupt") else 0.0,
         kept_batches=random.choice([0, 8, 1024]),
         has_big=has_big,
         retention_s=random.choice([1, 2]) if family("retention") else RETENTION_S,

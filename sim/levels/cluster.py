@@ -20,6 +20,7 @@ from fusee.testing.plan import POINTS, RandomPlan
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
+from sim.cluster.noise import NOISE_MARKS, Noise
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
@@ -47,7 +48,7 @@ WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_cr
 MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
-    *HAPPENINGS,
+    *HAPPENINGS, *NOISE_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", *STORE_MARKS,
     "store:given-up", "check:checkpoint",
@@ -132,6 +133,10 @@ class Seed:
             events_max=options.events_max,
         )
         self.world = group.world
+        if weather.corrupt:
+            group.network.noise = Noise(
+                stream(seed, "noise"), weather.corrupt, self.world.marks.hit, group.ledger.blame
+            )
         # Less than the minute that a workflow may ask for: that would take ten times as long.
         group.registry.newest("perform").retention_s = weather.retention_s
         for machine in group.machines:

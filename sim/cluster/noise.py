@@ -1,0 +1,99 @@
+"""Bits that flip on their way, which TCP's checksum does not always see, and who must see them.
+
+Whoever reads a damaged packet hangs up at once and counts it. Only what applications say to each
+other is looked at later, by the application: that line must not be there at the end.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.io.peer_connection import PeerConnection
+from fusee.io.visits import Visit
+from fusee.wire.frame import HEADER_SIZE
+from fusee.wire.hello import Purpose
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections import Counter
+    from collections.abc import Callable
+    from random import Random
+
+    from sim.cluster.sockets import End
+
+NOISE_MARKS: Final = (
+    "fault:corrupt", "corrupt:header", "corrupt:hello", "corrupt:protocol", "corrupt:calls",
+    "corrupt:question", "corrupt:answer", "corrupt:counted",
+)  # fmt: skip
+IN_HEADER: Final = 0.3
+"""How often the bit is one of the header, which is next to nothing of a large packet."""
+
+
+class Flipped(bytes):
+    """A packet with one bit that was not sent."""
+
+    noise: Noise
+    place: int
+
+
+class Noise:
+    """Damages packets of one network, and watches who reads them."""
+
+    def __init__(
+        self, random: Random, share: float, hit: Callable[[str], None], blame: Callable[[str], None]
+    ) -> None:
+        """`share` is of all packets, while the network is not sound."""
+        self._share = share
+        self._random = random
+        self._hit, self._blame = hit, blame
+        self._lines: list[End] = []
+
+    def carry(self, data: bytes) -> bytes:
+        """Return a packet as it arrives."""
+        random = self._random
+        if random.random() >= self._share:
+            return data
+        place = random.randrange(HEADER_SIZE if random.random() < IN_HEADER else len(data))
+        changed = bytearray(data)
+        changed[place] ^= 1 << random.randrange(8)
+        flipped = Flipped(changed)
+        flipped.noise, flipped.place = self, place
+        return flipped
+
+    def deliver(self, end: End, data: Flipped, loop: asyncio.AbstractEventLoop) -> None:
+        """Let a process read a damaged packet, on its loop."""
+        protocol, kind = end.protocol, _kind_of(end.protocol)
+        self._hit("fault:corrupt")
+        self._hit(f"corrupt:{kind}")
+        if data.place < HEADER_SIZE:
+            self._hit("corrupt:header")
+        protocol.data_received(data)
+        if kind == "calls":
+            self._lines.append(end)
+        elif kind != "answer" and not end.is_over:  # A command hangs up whatever it has read.
+            self._blame(f"replica {end.slot} goes on behind damage in byte {data.place} ({kind})")
+        elif isinstance(protocol, PeerConnection):
+            refused: Counter[str] = protocol._owner.refused  # type: ignore[attr-defined]
+            loop.call_soon(self._is_counted, end, refused, refused.total())
+
+    def _is_counted(self, end: End, refused: Counter[str], before: int) -> None:
+        """The process has heard by now that the connection is gone."""
+        self._hit("corrupt:counted")
+        if refused.total() == before:
+            self._blame(f"replica {end.slot} hangs up on damage, and does not count it")
+
+    def check_end(self) -> None:
+        """No line for calls has outlived its damage."""
+        for end in self._lines:
+            if not end.is_over:
+                self._blame(f"replica {end.slot} goes on behind damage in a call of {end.to}")
+
+
+def _kind_of(protocol: object) -> str:
+    """Return what somebody expects to read next."""
+    if not isinstance(protocol, PeerConnection):
+        return "question" if isinstance(protocol, Visit) else "answer"
+    peer = protocol.session.peer
+    if peer is None:
+        return "hello"
+    return "calls" if peer.purpose is Purpose.CALLS else "protocol"
