@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from types import AsyncGeneratorType
 
     from fusee.loop.handles import Ready
-    from fusee.testing.scheduler import Event, Scheduler
+    from fusee.testing.scheduler import Event, Scheduler, Timetable
 
 T = TypeVar("T")
 
@@ -40,7 +40,7 @@ _GATHERING = (asyncio.gather.__module__, install_gather.__module__)
 class _Timers:
     """`fusee.loop.host.LoopHost` by the world's scheduler."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    def __init__(self, scheduler: Timetable) -> None:
         self._scheduler = scheduler
         self._events: dict[int, Event] = {}
         self._started = 0
@@ -86,8 +86,11 @@ class HostLoop(WorkflowLoop):
         on_error: Callable[[dict[str, Any]], None],
         on_iterated: Callable[[], None],
         iteration_us: int = ITERATION_US,
+        timetable: Timetable | None = None,
     ) -> None:
-        self._timers = _Timers(scheduler)
+        """Its timers go by `timetable`, where that is not the time of the world."""
+        self._timetable = timetable or scheduler
+        self._timers = _Timers(self._timetable)
         super().__init__(self._timers)
         self.iterations = 0
         self.paused_until_us = 0

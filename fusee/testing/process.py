@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from fusee.embed.assembly import Wake
     from fusee.embed.programs import Registry
     from fusee.testing.host_loop import HostLoop
+    from fusee.testing.scheduler import Timetable
     from fusee.testing.threads import SimThreads
     from fusee.testing.world import World
 
@@ -80,6 +81,7 @@ class Process:
         self.loose: dict[object, Callable[[], None]] = {}
         """Closes what a step has returned for the loop to await, until that has begun."""
         self.registry = registry
+        self.timetable = self._make_timetable()
         self.loop = self._make_loop()
         self.random = stream(world.seed, f"life {number}")
         self.device = ProcessDevice(self)
@@ -100,6 +102,9 @@ class Process:
         self._is_asked = False
         self._closing = self.loop.create_future()
         self.loop.create_task(self._main())
+
+    def _make_timetable(self) -> Timetable:
+        return self.world.scheduler
 
     def _make_loop(self) -> HostLoop:
         return make_loop(self.registry, self.world.scheduler, self._on_error, self._iterated)
@@ -190,7 +195,7 @@ class Process:
     def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:
         self._threads = make_threads(
             self.registry,
-            self.world.scheduler,
+            self.timetable,
             lambda: self.random.randrange(1, 400),
             threads_max,
             wake,
@@ -198,7 +203,7 @@ class Process:
         return self._threads
 
     def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
-        aside = SimAside(self.world.scheduler, self.random.randrange(10, 30_000), work)
+        aside = SimAside(self.timetable, self.random.randrange(10, 30_000), work)
         self._asides.append(aside)
         return aside
 
@@ -217,9 +222,8 @@ class Process:
         return assembly
 
     def _make_submitter(self, device: Any, wake: Wake, clock: Clock) -> SimSubmitter:
-        world = self.world
         self._submitter = SimSubmitter(
-            device, wake, clock, world.scheduler, self.device.write_us, world.marks.hit
+            device, wake, clock, self.timetable, self.device.write_us, self.world.marks.hit
         )
         return self._submitter
 

@@ -7,13 +7,13 @@ may shuffle them instead, since no real machine promises that order.
 
 from __future__ import annotations
 
-from heapq import heappop, heappush
-from typing import TYPE_CHECKING
+from heapq import heapify, heappop, heappush
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from random import Random
 
 START_US = 1_750_000_000_000_000
@@ -29,6 +29,23 @@ class Event(msgspec.Struct, eq=False):
     def cancel(self) -> None:
         """Make it not happen. It stays in the heap and is passed over."""
         self.happen = None
+
+
+class Timetable(Protocol):
+    """What the timers and threads of a process go by: a `Scheduler`, unless its machine sleeps."""
+
+    @property
+    def now_us(self) -> int:
+        """What time it is."""
+        ...
+
+    def at(self, due_us: int, happen: Callable[[], None]) -> Event:
+        """Let something happen at a time; now, if that has passed."""
+        ...
+
+    def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
+        """Let something happen after a delay."""
+        ...
 
 
 class Scheduler:
@@ -53,6 +70,13 @@ class Scheduler:
     def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
         """Let something happen after a delay."""
         return self.at(self.now_us + delay_us, happen)
+
+    def postpone(self, events: Iterable[Event], time_us: int) -> None:
+        """Let some events happen so much later."""
+        for event in events:
+            event.due_us += time_us
+        self._heap[:] = [(event.due_us, key, asked, event) for _, key, asked, event in self._heap]
+        heapify(self._heap)
 
     def interrupt(self, error: BaseException) -> None:
         """Let nothing happen any more: whoever asks for the next event gets this error.

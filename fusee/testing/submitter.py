@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.io.submitter import OnDone
     from fusee.io.wakeup import Wake
-    from fusee.testing.scheduler import Event, Scheduler
+    from fusee.testing.scheduler import Event, Timetable
 
 
 class SplitDevice(Device, Protocol):
@@ -41,7 +41,7 @@ class SimSubmitter(Submitter):
         device: SplitDevice,
         wake: Wake,
         clock: Clock,
-        scheduler: Scheduler,
+        scheduler: Timetable,
         write_us: Callable[[], int],
         hit: Callable[[str], None],
     ) -> None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from fusee.io.threads import OnResult
     from fusee.io.wakeup import Wake
-    from fusee.testing.scheduler import Event, Scheduler
+    from fusee.testing.scheduler import Event, Timetable
 
 
 def off_loop(function: Callable[[], Any]) -> Any:
@@ -32,7 +32,7 @@ def off_loop(function: Callable[[], Any]) -> Any:
 class SimAside:
     """`fusee.io.surroundings.Aside`: work that is done at its time, or when it is waited for."""
 
-    def __init__(self, scheduler: Scheduler, delay_us: int, work: Callable[[], None]) -> None:
+    def __init__(self, scheduler: Timetable, delay_us: int, work: Callable[[], None]) -> None:
         self._work: Callable[[], None] | None = work
         self._event = scheduler.after(delay_us, self._do)
 
@@ -66,7 +66,7 @@ class SimThreads:
     """`fusee.io.surroundings.Threads`: a pool whose functions take no real time."""
 
     def __init__(
-        self, scheduler: Scheduler, delay_us: Callable[[], int], threads_max: int, wake: Wake
+        self, scheduler: Timetable, delay_us: Callable[[], int], threads_max: int, wake: Wake
     ) -> None:
         self.unfinished = 0
         self._scheduler = scheduler

@@ -25,9 +25,9 @@ class ThreadLoop(HostLoop):
     """The loop of one thread among others. It has sockets, which lead to the other machines."""
 
     def __init__(
-        self, network: Network, slot: int, *args: Any, delay_us: Callable[[], int]
+        self, network: Network, slot: int, *args: Any, delay_us: Callable[[], int], **options: Any
     ) -> None:
-        super().__init__(network.scheduler, *args)
+        super().__init__(network.scheduler, *args, **options)
         self._network = network
         self._slot = slot
         self._delay_us = delay_us
@@ -89,7 +89,7 @@ class NodeLoop(ThreadLoop):
         """Queue a callback after a while."""
         handle = Ready()
         handle.callback, handle.args, handle.context = callback, args, copy_context()
-        self._scheduler.after(round(delay * 1e6), partial(self._ring, handle))
+        self._timetable.after(round(delay * 1e6), partial(self._ring, handle))
         return handle
 
     def _ring(self, handle: Ready) -> None:

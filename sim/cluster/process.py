@@ -30,6 +30,7 @@ from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
+from sim.cluster.uptime import Uptime
 from sim.mortal import StoreProcess
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
     from fusee.node.transport import Transport
     from fusee.vr.messages import AnyMessage
     from sim.cluster.machine import Machine
+    from sim.cluster.suspension import Suspension
 
 TURNS_TO_END_MAX = 1_000
 WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
@@ -114,6 +116,8 @@ class SimNode(NodeThread):
     def _publish(self, news: News) -> None:
         self._process.world.witness.on_news(self._process, news)
         super()._publish(news)
+        if self._process.suspension is not None:
+            self._process.suspension.on_news(news)
 
 
 class ReplicaProcess(StoreProcess):
@@ -121,9 +125,12 @@ class ReplicaProcess(StoreProcess):
 
     world: Machine
     node: SimNode
+    timetable: Uptime
 
     def __init__(self, *args: Any) -> None:
         self.node_loop: ThreadLoop | None = None
+        self.suspension: Suspension | None = None
+        """One that waits for its moment."""
         super().__init__(*args)
 
     def point(self, name: str) -> None:
@@ -135,13 +142,21 @@ class ReplicaProcess(StoreProcess):
     def _surroundings(self) -> Surroundings:
         return replace(super()._surroundings(), clock=MachineClock(self.world))
 
+    def _make_timetable(self) -> Uptime:
+        return Uptime(self.world.scheduler)
+
     def _make_loop(self) -> ThreadLoop:
         return self._thread_loop(ThreadLoop, self._iterated)
 
     def _thread_loop(self, kind: type[ThreadLoop], on_iterated: Callable[[], None]) -> ThreadLoop:
         world = self.world
         return kind(
-            world.network, world.slot, self._on_error, on_iterated, delay_us=world.crossing_us
+            world.network,
+            world.slot,
+            self._on_error,
+            on_iterated,
+            delay_us=world.crossing_us,
+            timetable=self.timetable,
         )
 
     @property
@@ -204,11 +219,17 @@ class ReplicaProcess(StoreProcess):
 
     def pause(self, time_us: int, *, app: bool, node: bool) -> None:
         """Let one of the two threads stand still, or both."""
-        until_us = self.world.now_us + time_us
+        until_us = max(self.world.now_us + time_us, self.timetable.wakes_us)
         if app:
             self.loop.paused_until_us = until_us  # type: ignore[attr-defined]
         if node and self.node_loop is not None:
             self.node_loop.paused_until_us = until_us
+
+    def suspend(self, time_us: int) -> None:
+        """Let the whole machine stand still: threads, timers, writes, and its part of TCP."""
+        self.timetable.stop(time_us)
+        self.pause(0, app=True, node=True)
+        self.world.network.suspend(self.world.slot, self.timetable.wakes_us)
 
     @property
     def is_paused(self) -> bool:

@@ -78,6 +78,7 @@ class Network:
         self.ends: dict[End, None] = {}
         self.is_sound = False
         self.noise: Noise | None = None
+        self._wakes_us: dict[int, int] = {}
         self._random = random
         self._mean_us = mean_us
         self._stall = stall
@@ -93,6 +94,15 @@ class Network:
     def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
         """Let something happen after a delay."""
         return self.scheduler.after(delay_us, happen)
+
+    def is_cut(self, sender: int, to: int) -> bool:
+        """Whether nothing passes now: the link is cut, or one of the two machines is suspended."""
+        if (sender, to) in self.cut:
+            return True
+        wakes_us = self._wakes_us
+        return bool(wakes_us) and self.scheduler.now_us < max(
+            wakes_us.get(sender, 0), wakes_us.get(to, 0)
+        )
 
     def listen(self, host: str, loop: ThreadLoop, make: Any) -> Listener:
         """Open the port of a node."""
@@ -119,7 +129,7 @@ class Network:
         def arrive() -> None:
             if future.done() or loop.is_closed():
                 return
-            if (sender, to) in self.cut:
+            if self.is_cut(sender, to):
                 self.after(AGAIN_US, arrive)
             else:
                 future.set_result(None)
@@ -136,6 +146,10 @@ class Network:
                 end.doubt()
         self.cut = cut
 
+    def suspend(self, slot: int, wakes_us: int) -> None:
+        """Let a machine send and acknowledge nothing until then."""
+        self._wakes_us[slot] = wakes_us
+
     def reset(self, slot: int) -> None:
         """Break the connections of a node, or one of them, for no reason of its own."""
         ends = [end for end in self.ends if end.slot == slot]
@@ -149,6 +163,7 @@ class Network:
     def die(self, slot: int, *, is_heard: bool) -> None:
         """A node is gone. The others hear it, or nothing at all: then its machine went with it."""
         self.listeners.pop(slot, None)
+        self._wakes_us.pop(slot, None)
         for end in [end for end in self.ends if end.slot == slot]:
             end.vanish(is_heard=is_heard)
 
@@ -254,7 +269,7 @@ class End:
         """Let arrive what is due, unless the link is cut."""
         self._event = None
         network, now_us = self._network, self._network.scheduler.now_us
-        if (self.slot, self.to) in network.cut or self.other.is_lost_to_sight:
+        if network.is_cut(self.slot, self.to) or self.other.is_lost_to_sight:
             self._blocked_us = self._blocked_us or now_us
             if now_us - self._blocked_us < SILENT_US:
                 self._event = network.after(AGAIN_US, self._pass)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from sim.clocks import set_clock
 from sim.cluster.clocks import SOUND_US
+from sim.cluster.suspension import SUSPENDED_US, Suspension
 
 if TYPE_CHECKING:
     from random import Random
@@ -138,6 +139,13 @@ class Turmoil:
         has_app, has_node = random.choice([(True, True), (True, False), (False, True)])
         process.pause(time_us, app=has_app, node=has_node)
         return True
+
+    def _suspend(self) -> bool:
+        """Suspend a machine. It marks itself, when its moment has come."""
+        process = self._one()
+        if process is not None and process.suspension is None and not process.is_paused:
+            process.suspension = Suspension(process, self._random.choice(SUSPENDED_US))
+        return False
 
     def _store(self) -> bool:
         """Let the disk under a run store hang or be full for a while."""

@@ -19,12 +19,12 @@ FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
     "handover", "kill", "lose-disk", "pause", "reset", "retention", "rot", "slow", "stall",
-    "store", "corrupt",
+    "store", "corrupt", "suspend",
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
     "clock", "close", "crash-all", "cut", "cut-one-way", "evict", "handover", "kill", "lose-disk",
-    "pause", "reset", "store",
+    "pause", "reset", "store", "suspend",
 )  # fmt: skip
 """Those that come at their own time, and not at a point that a process passes."""
 

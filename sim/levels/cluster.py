@@ -22,6 +22,7 @@ from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
 from sim.cluster.noise import NOISE_MARKS, Noise
 from sim.cluster.stores import STORE_POINTS
+from sim.cluster.suspension import SUSPENSION_MARKS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
 from sim.full.happened import HAPPENINGS, happened
@@ -48,7 +49,7 @@ WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_cr
 MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
-    *HAPPENINGS, *NOISE_MARKS,
+    *HAPPENINGS, *NOISE_MARKS, *SUSPENSION_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", *STORE_MARKS,
     "store:given-up", "check:checkpoint",

@@ -10,10 +10,11 @@ from random import Random
 import pytest
 
 from fusee.testing.outcome import Verdict
-from fusee.testing.scheduler import Scheduler
+from fusee.testing.scheduler import START_US, Scheduler
 from sim.cluster.loops import ThreadLoop
 from sim.cluster.reigns import Reigns
 from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
+from sim.cluster.uptime import Uptime
 from sim.levels import cluster
 
 TRACES = """
@@ -125,6 +126,29 @@ def test_both_sides_lose_a_connection_on_which_nothing_passes():
     pair.run(3 * SILENT_US)
 
     assert (pair.here.told, pair.there.told) == ([None], [None])
+
+
+def test_nothing_reaches_a_suspended_machine_before_it_wakes():
+    pair = Pair()
+    pair.network.suspend(1, pair.scheduler.now_us + 1_000_000)
+    pair.here.transport.write(b"late")
+    pair.run(900_000)
+    assert pair.there.told == []
+
+    pair.run(200_000)
+    assert pair.there.told == [b"late"]
+
+
+def test_the_timers_of_a_suspended_machine_are_late_by_as_much_and_no_others():
+    scheduler, rung = Scheduler(), []
+    uptime = Uptime(scheduler)
+    uptime.after(100, lambda: rung.append((scheduler.now_us - START_US, uptime.now_us - START_US)))
+    scheduler.after(50, lambda: uptime.stop(1_000))
+    scheduler.after(200, lambda: rung.append(scheduler.now_us - START_US))
+    while scheduler.run_next():
+        pass
+
+    assert rung == [200, (1_100, 100)]
 
 
 # ---------------------------------------------------------------- who leads
