@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
     from fusee.node.handover_line import OnAsked
+    from fusee.store.keeper import Keeper
     from fusee.store.places import Place
     from fusee.vr.status import NodeStatus
     from fusee.wire.calls import CallTransport
@@ -170,6 +171,11 @@ class Assembly:
     def distrust(self, cause: BaseException | None) -> None:
         """The log has stopped: nobody knows what the disk holds."""
         _distrust(self.directory, self.device)
+
+    def withhold_for(self, store: Keeper) -> None:
+        """Keep the directory from others if a store that was closed is still written (RS-27)."""
+        if store.is_writing and self.directory is not None:
+            self.directory.withhold_release("a transaction of its run store has not returned")
 
     def release(self) -> None:
         """Let go of the device and the directory, unless a write may still hang in the system."""

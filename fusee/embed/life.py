@@ -370,6 +370,7 @@ class Life:
             releases.callback(self._end.set_result, None)
             releases.callback(self.assembly.release)
             if self.filing is not None:
+                releases.callback(self.assembly.withhold_for, self.filing.store)
                 releases.callback(self.filing.close)
             releases.callback(self.upkeep.close)
             releases.callback(self._threads.close)

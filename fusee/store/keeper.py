@@ -164,6 +164,11 @@ class Keeper:
         return self._fed_op
 
     @property
+    def is_writing(self) -> bool:
+        """Whether a transaction is under way; behind `close`, one that hangs."""
+        return self._working is not None
+
+    @property
     def bytes_behind(self) -> int:
         """How much was fed and is not applied yet."""
         return self.fed_bytes - self._applied_bytes

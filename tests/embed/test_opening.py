@@ -17,6 +17,7 @@ from fusee.embed.programs import Registry
 from fusee.io.calibration import Calibration, identify_disk, recall
 from fusee.io.directory import Directory, _held
 from fusee.io.file_device import FileDevice
+from fusee.io.surroundings import Surroundings
 from tests.support.aio import in_loop, spin, until
 
 
@@ -48,6 +49,12 @@ async def returns(ctx: Context) -> str:
 
 def engine_on(path: Path, later: Later) -> Engine:
     return Engine(functools.partial(assemble_directory, path, run_aside=later), Registry([returns]))
+
+
+def let_go(path: Path) -> None:
+    (kept,) = (directory for directory in _held.values() if directory.path == path)
+    kept.withheld_because = ""
+    kept.release()
 
 
 def check_locked(path: Path) -> None:
@@ -107,9 +114,29 @@ def test_a_measurement_that_never_returns_keeps_the_directory_from_others(tmp_pa
             Directory.acquire(tmp_path)
 
     claim()
-    (kept,) = (directory for directory in _held.values() if directory.path == tmp_path)
-    kept.withheld_because = ""
-    kept.release()
+    let_go(tmp_path)
+
+
+def test_a_transaction_of_the_store_that_outlasts_the_close_keeps_the_directory_from_others(
+    tmp_path: Path,
+) -> None:
+    """It would end behind the back of the next engine, which applies its batches once more."""
+    later = Later(hangs=True)
+
+    @in_loop
+    async def claim() -> None:
+        assemble = functools.partial(assemble_directory, tmp_path)
+        surroundings = Surroundings(run_aside=later)
+        async with Engine(assemble, Registry([returns]), surroundings=surroundings) as engine:
+            await engine.run(returns, "w")
+
+        with pytest.raises(DirectoryLocked, match="until this process"):
+            Directory.acquire(tmp_path)
+        assert later.work is not None
+        later.work()
+
+    claim()
+    let_go(tmp_path)
 
 
 def test_the_device_writes_in_the_way_that_was_measured(tmp_path: Path) -> None:
