@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import struct
 from enum import IntEnum, StrEnum
+from functools import lru_cache
 from typing import TYPE_CHECKING
 from zlib import crc32
 
@@ -31,8 +32,7 @@ MAGIC = b"fz"
 VERSION = 1
 _START = struct.Struct("<2sBBI")
 _FIELDS = struct.Struct("<2sBBII")
-_HEADER = struct.Struct("<2sBBIII")
-HEADER_SIZE = _HEADER.size
+HEADER_SIZE = _FIELDS.size + 4
 
 
 class FrameKind(IntEnum):
@@ -85,16 +85,14 @@ def encode_frame(kind: FrameKind, *parts: bytes | memoryview) -> bytes:
     """Return one frame; its body is the parts, which are copied once."""
     size_bytes = sum(map(len, parts))
     assert size_bytes <= WIRE_FRAME_BYTES_MAX, f"a frame of {size_bytes} bytes passed its checks"
-    fields = _FIELDS.pack(MAGIC, VERSION, kind, size_bytes, _crc_of(kind, *parts))
-    return b"".join((fields, crc32(fields).to_bytes(4, "little"), *parts))
+    body_crc = 0 if kind in _KEYED else crc32(b"".join(parts))
+    return b"".join((_header(kind, size_bytes, body_crc), *parts))
 
 
-def _crc_of(kind: int, *parts: bytes | memoryview) -> int:
-    crc = 0
-    if kind not in _KEYED:
-        for part in parts:
-            crc = crc32(part, crc)
-    return crc
+@lru_cache(maxsize=256)  # Most frames are heartbeats and acks, of a few sizes.
+def _header(kind: int, size_bytes: int, body_crc: int) -> bytes:
+    fields = _FIELDS.pack(MAGIC, VERSION, kind, size_bytes, body_crc)
+    return fields + crc32(fields).to_bytes(4, "little")
 
 
 def encode_parts(body: bytes, part_bytes_max: int = WIRE_PART_BYTES_MAX) -> Iterator[bytes]:
@@ -132,20 +130,22 @@ class FrameDecoder:
         if self._bad is not None:
             raise self._bad
         buffer = self._buffer
+        if not buffer:
+            return None
         fault = self._fault_of_header()
         if fault is not None:
             raise self._give_up(fault)
         if len(buffer) < HEADER_SIZE:
             return None
-        _, _, kind, body_bytes, body_crc, header_crc = _HEADER.unpack_from(buffer)
-        if header_crc != crc32(buffer[: _FIELDS.size]):
+        _, _, kind, body_bytes, body_crc = _FIELDS.unpack_from(buffer)
+        if not buffer.startswith(_header(kind, body_bytes, body_crc)):
             raise self._give_up(FrameFault.DAMAGED)
         end = HEADER_SIZE + body_bytes
         if len(buffer) < end:
             return None
         with memoryview(buffer) as view:
             body = bytes(view[HEADER_SIZE:end])
-        if body_crc != _crc_of(kind, body):
+        if kind not in _KEYED and body_crc != crc32(body):
             raise self._give_up(FrameFault.DAMAGED)
         del buffer[:end]
         return Frame(FrameKind(kind), body)
