@@ -31,13 +31,15 @@ class Uptime:
 
     def at(self, due_us: int, happen: Callable[[], None]) -> Event:
         """Let something happen at a time of this clock."""
-        event = self._scheduler.at(max(due_us + self._slept_us, self.wakes_us), happen)
-        self._events.append(event)
-        return event
+        return self.after(max(0, due_us - self.now_us), happen)
 
     def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
         """Let something happen when the machine has been up for so much longer."""
-        return self.at(self.now_us + delay_us, happen)
+        now_us = self._scheduler.now_us
+        from_us = now_us if now_us > self.wakes_us else self.wakes_us
+        event = self._scheduler.at(from_us + delay_us, happen)
+        self._events.append(event)
+        return event
 
     def stop(self, time_us: int) -> None:
         """Stand still for a while, or for so much longer."""
