@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from fusee.embed.programs import Registry
@@ -40,25 +41,43 @@ class WholeGroup:
         self.ledger = GroupLedger()
         self.witness = Witness(self.ledger, stream(seed, "witness"), founders(len(settings)))
         self.service = GroupService(self.ledger, lambda: False)
-        registry = self.registry = Registry(workflows(self.service))
+        self.registry = Registry(workflows(self.service))
+        self._seed, self._events_max = seed, events_max
         self.machines: list[Machine] = self.witness.machines
         for slot, furnished in enumerate(settings):
-            machine = Machine(
-                seed,
-                slot,
-                self.witness,
-                make_registry=lambda: registry,
-                settings=furnished,
-                events_max=events_max,
-                beside=self.machines[0] if self.machines else None,
-            )
-            machine.function_of = self.service.function_of  # type: ignore[assignment]
-            self.machines.append(machine)
+            self._add(slot, furnished)
         self.world = self.service.world = self.machines[0]
         self.network = Network(self.world.scheduler, stream(seed, "network"), delay_us, stall)
         for machine in self.machines:
             machine.network = self.network
         self.operator = Operator(stream(seed, "operator"), self.network, self.witness)
+
+    def _add(self, member_slot: int, settings: Settings) -> Machine:
+        machine = Machine(
+            self._seed,
+            len(self.machines),
+            member_slot,
+            self.witness,
+            make_registry=lambda: self.registry,
+            settings=settings,
+            events_max=self._events_max,
+            beside=self.machines[0] if self.machines else None,
+        )
+        machine.function_of = self.service.function_of  # type: ignore[assignment]
+        self.machines.append(machine)
+        return machine
+
+    def succeed(self, old: Machine, off_s: float | None = None) -> Machine:
+        """Have a new machine take the place of one that is well; return it.
+
+        Once that is done the old one is switched off for `off_s`; None leaves it running.
+        """
+        new = self._add(old.member_slot, replace(old.settings, garbage=0.0))  # One disk is bad.
+        new.network, new.kept_batches, new.plan = self.network, old.kept_batches, old.plan
+        old.has_successor = True
+        new.begin()
+        self.operator.move(old, new, off_s)
+        return new
 
     def begin(self) -> None:
         """Switch all machines on."""
@@ -68,7 +87,7 @@ class WholeGroup:
     @property
     def primary(self) -> ReplicaProcess | None:
         """Whose engine takes calls itself; None while there is none, or two."""
-        processes = [machine.process for machine in self.machines]
+        processes = [machine.process for machine in self.witness.members]
         leading = [process for process in processes if process is not None and process.leads]
         return leading[0] if len(leading) == 1 else None
 
@@ -85,7 +104,7 @@ class WholeGroup:
 
     def has_settled(self, calm: Calm) -> bool:
         """Whether that is so, and has been in one view for a while (J14). Ask again and again."""
-        processes = [machine.process for machine in self.machines if not machine.is_away]
+        processes = [machine.process for machine in self.witness.members if not machine.is_away]
         if not self.is_stored() or any(process.is_paused for process in processes):
             return False
         replicas: list[Any] = [process.node.node.replica for process in processes]

@@ -43,12 +43,23 @@ class Machine(World):
 
     process: ReplicaProcess | None
 
-    def __init__(self, seed: int, slot: int, witness: Witness, **options: Any) -> None:
+    def __init__(
+        self, seed: int, slot: int, member_slot: int, witness: Witness, **options: Any
+    ) -> None:
+        """A founder's `slot` is its `member_slot`. Later machines count on, and are blank."""
         super().__init__(number(seed, f"machine {slot}"), watcher=witness, **options)
         self.slot = slot
+        """Among the machines, and on the network."""
+        self.member_slot = member_slot
         self.members = witness.promises.tables[FIRST_EPOCH]
         """As the code of its application has them."""
-        self.name = self.members[slot].name
+        self.name = self.members[member_slot].name
+        self.has_successor = False
+        """Whether another machine is to have its place, or has."""
+        self.is_retired = False
+        """Whether the group has decided so."""
+        self.is_refused = False
+        """Whether its directory was refused, and rightly: then nobody tries again."""
         self.disks_lost = 0
         self._moves = 0
         self.network: Network
@@ -70,8 +81,11 @@ class Machine(World):
         """Whether its disk has ever lost a run store, or failed under one."""
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
-        new = new_member(Founded(GROUP), self.members, slot)
-        format_directory(SimDevice(self.disk), new, now_us=START_US)
+        if slot == member_slot:
+            new = new_member(Founded(GROUP), self.members, slot)
+            format_directory(SimDevice(self.disk), new, now_us=START_US)
+        else:
+            self.disks_lost = 1  # Operators and checkers see no difference.
 
     def _make_process(self, registry: Registry) -> ReplicaProcess:
         return ReplicaProcess(self, self.lives, registry)
@@ -102,7 +116,7 @@ class Machine(World):
         return f"{host_of(self.slot, self._moves)}:{PORT}"
 
     def _boot(self) -> None:
-        if not self.is_away:
+        if not (self.is_away or self.is_refused):
             super()._boot()
 
     @property

@@ -2,6 +2,9 @@
 
     the disk is lost ──> its replica waits, blank ──some time──> fusee cluster replace, until done
 
+A machine that was well when its successor came is left running, or switched off for a while. After
+that it is started again and again, as by a supervisor that nobody has told.
+
 The command is the product's, on a machine of its own that is never cut off. It may be given too
 little time, and is run again whatever it has said.
 """
@@ -20,6 +23,7 @@ from sim.cluster.loops import ThreadLoop
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine
     from random import Random
 
     from sim.cluster.machine import Machine
@@ -28,6 +32,9 @@ if TYPE_CHECKING:
 
 AGAIN_S: Final = 0.1
 TIMEOUTS_S: Final = (0.005, 0.05, 2.0, 2.0)
+RESTARTS_S: Final = (0.2, 1.0)
+OWN_SLOT: Final = 99
+"""On the network; no machine has it."""
 
 
 class Operator:
@@ -37,16 +44,23 @@ class Operator:
         self._random = random
         self._witness = witness
         self._machines = witness.machines
-        self._loop = ThreadLoop(
-            network, len(self._machines), self._on_error, lambda: None, delay_us=lambda: 0
-        )
-        self._cases: dict[Machine, asyncio.Task[None]] = {}
+        self._loop = ThreadLoop(network, OWN_SLOT, self._on_error, lambda: None, delay_us=lambda: 0)
+        self._cases: set[Machine] = set()
 
     def see_to(self, machine: Machine, after_s: float = 0.0) -> None:
         """Have a replica replaced, beginning after a while; unless that is being done."""
         if machine not in self._cases:
-            case = self._cases[machine] = self._loop.create_task(self._replace(machine, after_s))
-            case.add_done_callback(lambda case: case.result())
+            self._cases.add(machine)
+            self._begin(self._replace(machine, after_s))
+
+    def move(self, old: Machine, new: Machine, off_s: float | None) -> None:
+        """Have a replica replaced that is well; then switch it off for so long, if at all."""
+        self._cases.add(new)
+        self._begin(self._move(old, new, off_s))
+
+    def sees_to(self, member_slot: int) -> bool:
+        """Whether somebody waits to have a slot."""
+        return any(machine.member_slot == member_slot for machine in self._cases)
 
     @property
     def is_done(self) -> bool:
@@ -57,17 +71,33 @@ class Operator:
         """Give up whatever is under way."""
         self._loop.discard()
 
-    async def _replace(self, machine: Machine, after_s: float) -> None:
+    def _begin(self, work: Coroutine[Any, Any, None]) -> None:
+        self._loop.create_task(work).add_done_callback(lambda task: task.result())
+
+    async def _move(self, old: Machine, new: Machine, off_s: float | None) -> None:
+        await self._replace(new, 0.0, is_sure=True)
+        if off_s is None:
+            old.marks.hit("retired:stays")
+        elif not old.is_away:
+            old.leave()
+            await asyncio.sleep(off_s)
+            old.marks.hit("retired:comes-back")
+            old.begin()
+        while not old.is_refused:  # Nothing else ends the wait of who has called it.
+            await asyncio.sleep(self._random.choice(RESTARTS_S))
+            old.crash()
+
+    async def _replace(self, machine: Machine, after_s: float, *, is_sure: bool = False) -> None:
         await asyncio.sleep(after_s)
         replaced = 0
         while replaced < (lost := machine.disks_lost):  # The next one may be lost meanwhile.
-            if not machine.is_away and await self._run_command(machine):
+            if not machine.is_away and await self._run_command(machine, is_sure):
                 replaced = lost
             else:
                 await asyncio.sleep(AGAIN_S)
-        del self._cases[machine]
+        self._cases.remove(machine)
 
-    async def _run_command(self, machine: Machine) -> bool:
+    async def _run_command(self, machine: Machine, is_sure: bool) -> bool:
         """Do as `fusee cluster replace`; return whether it says that it is done."""
         target = GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)
         view = target.judged(await ask_group(target.seeds))
@@ -76,7 +106,7 @@ class Operator:
         timeout_s = self._random.choice(TIMEOUTS_S)
         try:
             member, epoch = await take_in(
-                target.of(view), view, machine.name, machine.address, False, timeout_s
+                target.of(view), view, machine.name, machine.address, is_sure, timeout_s
             )
         except (CannotJoin, CommandFailed, NoAnswer):
             machine.marks.hit("replace:again")

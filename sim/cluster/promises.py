@@ -15,6 +15,7 @@ from fusee.log.batch import BatchKind, decode_batch
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.table import FIRST_EPOCH, table_after
+from sim.cluster.outsiders import out_of_turn
 from sim.protocol.broken import Broken
 from sim.protocol.checkers import Checkers
 
@@ -76,6 +77,8 @@ class Promises:
 
     def said(self, process: ReplicaProcess, message: AnyMessage) -> None:
         """A replica sends a message."""
+        if wrong := out_of_turn(process, message, self.tables):
+            self._blame(wrong)
         try:
             if type(message) is PrepareOk:
                 self._checkers.acknowledged(self._speaker(process), message)

@@ -79,7 +79,7 @@ class Turmoil:
     def _lose_disk(self) -> bool:
         """Let the one bad disk be lost, also while its successor is on its way."""
         sick, random = self._machines[self._weather.sick], self._random
-        if sick.disks_lost == self._weather.losses_max:
+        if sick.disks_lost >= self._weather.losses_max or sick.has_successor:
             return False
         sick.lose_disk(moves=random.random() < 0.3)
         self._operator.see_to(sick, after_s=random.choice([0.0, 0.0, 0.3, 1.5]))
@@ -154,7 +154,7 @@ class Turmoil:
     def _handover(self) -> bool:
         leading = [process for process in self._open() if process.leads]
         for process in leading:
-            slots = [slot for slot in range(len(self._machines)) if slot != process.world.slot]
+            slots = [one.slot for one in process.world.members if one.name != process.world.name]
             process.node.hand_over(self._random.choice(slots))
         return bool(leading)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.errors import DirectoryRefused
 from fusee.engine.commitlog import Following
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, segment_number
@@ -14,6 +15,7 @@ from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.folded import Folded
+from sim.cluster.outsiders import reason_to_refuse
 from sim.cluster.promises import Promises
 from sim.cluster.retention import overstayed
 
@@ -46,8 +48,15 @@ class Witness(Watcher):
         self._ledger = ledger
         self._random = random
         self._known_op: dict[ReplicaProcess, int] = {}
+        self._refusals: dict[Machine, str | None] = {}
+        """Why the present life of a machine must be refused."""
         self._damage: set[tuple[int, int, int]] = set()
         """Machine, file and unit of all that a replica has met."""
+
+    @property
+    def members(self) -> list[Machine]:
+        """The machines that the group has or is to have."""
+        return [machine for machine in self.machines if not machine.is_retired]
 
     # ------------------------------------------------------------ the group
 
@@ -94,8 +103,18 @@ class Witness(Watcher):
             self._ledger.facts.add(batch)
         elif batch.kind == BatchKind.CHECKPOINT_MARK:
             self._ledger.on_mark(batch.ts_us)
+        elif batch.kind == BatchKind.EPOCH:
+            self._retire(self.promises.tables[batch.epoch + 1], machine)
         if any(one.process and one.platters.superblock is None for one in self.machines):
             machine.marks.hit("replace:blank-meanwhile")
+
+    def _retire(self, members: tuple[Member, ...], primary: Machine) -> None:
+        """A table is decided: a machine may have lost its place to another one."""
+        for machine in self.members:
+            if machine.has_successor and all(one.address != machine.address for one in members):
+                machine.is_retired = True
+                if machine is primary:
+                    machine.marks.hit("replace:of-primary")
 
     def _find(self, process: ReplicaProcess, op: int) -> Batch | None:
         """Return a batch that a replica calls decided; its own copy may be damaged."""
@@ -115,7 +134,7 @@ class Witness(Watcher):
         """An operator is told that a replica is a member: the group has decided so (M-11)."""
         machine.trace.add(machine.now_us, "replaced", machine.slot, epoch)
         machine.marks.hit("replace:done")
-        if member.address != machine.members[machine.slot].address:
+        if member.address != machine.members[machine.member_slot].address:
             machine.marks.hit("replace:elsewhere")
         if member not in self.promises.tables.get(epoch, ()):
             self._ledger.blame(f"{member.name} is called a member before that is decided (M-11)")
@@ -143,7 +162,7 @@ class Witness(Watcher):
         return all(
             process.engine.life.core.table.index.applied_op == len(self.decided)
             and not process.engine.life.assembly.store.is_going()
-            for machine in self.machines
+            for machine in self.members
             if (process := machine.process) is not None
         )
 
@@ -164,6 +183,7 @@ class Witness(Watcher):
         self._ledger.life += 1
         machine: Machine = process.world  # type: ignore[assignment]
         process.device.watcher = machine.platters
+        self._refusals[machine] = reason_to_refuse(machine)
         machine.decay()
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
@@ -182,6 +202,11 @@ class Witness(Watcher):
     def on_open(self, process: Process) -> None:
         """The engine follows its group."""
         process.watch_roles()  # type: ignore[attr-defined]
+        machine: Machine = process.world  # type: ignore[assignment]
+        if reason := self._refusals[machine]:
+            self._ledger.blame(f"replica {machine.slot} opens what it must not ({reason})")
+        if machine.is_retired:
+            machine.marks.hit("retired:unaware")
 
     def on_role(self, process: ReplicaProcess, role: Role, *, has_led: bool) -> None:
         """An engine has taken up a role. After a deposition it knows what is decided, no more."""
@@ -215,19 +240,22 @@ class Witness(Watcher):
             self._ledger.blame(f"replica {process.world.slot}, {when}: {text}")
 
     def on_end(self, process: Process) -> None:
-        """A member's disk is never refused here: one copy of anything is damaged at most."""
+        """A member's own disk is never refused: one copy of anything is damaged at most."""
         machine: Machine = process.world  # type: ignore[assignment]
         machine.platters.cut_off()
         self.promises.look_at(machine)
-        if process.refusal is not None:
-            self._ledger.blame(f"a member's disk was refused: {process.refusal}")
-            process.refusal = None
+        refusal, process.refusal = process.refusal, None
+        if isinstance(refusal, DirectoryRefused) and (reason := self._refusals[machine]):
+            machine.marks.hit(reason)
+            machine.is_refused = True
+        elif refusal is not None:
+            self._ledger.blame(f"a member's disk was refused: {refusal}")
 
     # ------------------------------------------------------------ the end
 
     def has_converged(self) -> bool:
         """Whether all engines that are there know what is decided, and nothing is on its way."""
-        return all(self._is_there(m.process) for m in self.machines if not m.is_away)
+        return all(self._is_there(m.process) for m in self.members if not m.is_away)
 
     def _is_there(self, process: ReplicaProcess | None) -> bool:
         if process is None or not process.is_open:
@@ -245,7 +273,7 @@ class Witness(Watcher):
     def check_end(self) -> None:
         """All engines are equal, and all disks hold what is decided, as far as they keep it."""
         hashes = [batch.hash for batch in self.decided]
-        for machine in self.machines:
+        for machine in self.members:
             process = machine.process
             assert process is not None
             self._blame(process, self.compared(process), "at the end")

@@ -20,6 +20,7 @@ from fusee.testing.plan import POINTS, RandomPlan
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
+from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
@@ -47,6 +48,7 @@ MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
     *HAPPENINGS,
+    *MISHAP_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
     "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
@@ -105,15 +107,20 @@ class Callers:
             if isinstance(error, OutcomeUnknown | NoQuorum | Overloaded):
                 self.unknown[type(error).__name__] += 1
                 is_known = False
-                if is_peace:
+                if is_peace and not machine.is_retired:
                     self._ledger.blame(f"a call was given up, and nothing was wrong: {error!r}")
             else:
                 seen(process, value, error)
 
-        while not (serving := [machine for machine in self._machines if machine.is_serving]):
+        while not (serving := [one for one in self._machines if self._is_called(one)]):
             await self.sleep(POLL_S)
-        answer = await self._random.choice(serving).attempt(make, heard)
+        machine = self._random.choice(serving)
+        answer = await machine.attempt(make, heard)
         return answer if is_known else None
+
+    def _is_called(self, machine: Machine) -> bool:
+        """Until there is peace, clients do not know who has lost its place."""
+        return machine.is_serving and not (self.is_peace and machine.is_retired)
 
 
 class Seed:
@@ -136,6 +143,7 @@ class Seed:
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
+        self.mishaps = Mishaps(stream(seed, "mishaps"), options.without, group, weather.sick)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
 
@@ -174,9 +182,12 @@ class Seed:
             machine.plan = RandomPlan(random, weather.chances, weather.flush_fail, deaths_max=8)
         self.callers.is_peace = False
         work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
-        raging = asyncio.ensure_future(self.turmoil.rage())
+        mishaps = (self.mishaps.happen(kind, time_s) for kind in self.mishaps.kinds)
+        raging = [asyncio.ensure_future(one) for one in (self.turmoil.rage(), *mishaps)]
         await self.world.sleep(time_s)
-        raging.cancel()
+        for fault in raging:
+            if not fault.cancel():
+                fault.result()  # What it has raised would not be heard otherwise.
         self.turmoil.end()
         self.callers.is_peace = True
         self.world.trace.add(self.world.now_us, "peace")
