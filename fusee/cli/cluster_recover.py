@@ -24,6 +24,7 @@ from fusee.log.superblock import Origin
 from fusee.node.copying import Copied, copy_directory, cover
 from fusee.node.offline import closed_directory
 from fusee.vr.quorum import quorum_size
+from fusee.vr.table import is_replaced
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -139,7 +140,7 @@ def _carry_out(to: Path, outlook: Outlook, remains: dict[str, Remains]) -> Copie
 
 def _name_of(log: Remains) -> str:
     own = log.superblock.own
-    return own.name if own is not None else "(replaced)"
+    return "(replaced)" if own is None or is_replaced(log.superblock) else own.name
 
 
 def _show(outlook: Outlook, remains: dict[str, Remains], output: str) -> None:

@@ -36,6 +36,7 @@ from fusee.node.node_thread import NodeThread
 from fusee.node.seat import Seat
 from fusee.sdk.logs import logger
 from fusee.store.stores import StoreFiles
+from fusee.vr.table import is_replaced
 from fusee.wire.hello import self_of
 
 if TYPE_CHECKING:
@@ -109,7 +110,8 @@ async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: 
     """Let the node read its log, listen, and call the other members."""
     assert me.own is not None, "who is to have no slot is refused before"
     own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
-    addresses = {one.slot: split_address(one.address) for one in me.members if one.slot != me.slot}
+    others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
+    addresses = {one.slot: split_address(one.address) for one in others}
     store.on_ruined = thread.lack_store
     await thread.open(*(cluster.listen or own))
     thread.call(addresses)
@@ -293,6 +295,13 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
         raise DirectoryRefused(
             f"this directory is replica {own.name} of its group, and the code says"
             f" Cluster({cluster.me!r}, ...): the directory or the name is another replica's"
+        )
+    if is_replaced(superblock):
+        LOGGER.warning(
+            "another replica has the place of %s since epoch %d. This one only hands on what the"
+            " group may lack, and takes no part: once the group has a primary, end it for good",
+            own.name,
+            superblock.epoch,
         )
     for member in superblock.members:
         said = cluster.replicas.get(member.name)

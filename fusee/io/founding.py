@@ -113,7 +113,7 @@ def new_learner(group: Founded, epoch: int, members: tuple[Member, ...], own: Me
         shard_count=group.shard_count,
         epoch=epoch,
         members=members,
-        members_next=(own,),
+        outside=(own,),
     )
 
 

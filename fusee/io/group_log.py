@@ -372,13 +372,16 @@ class GroupLog(QueuedLog):
 
 def _in_epoch(superblock: Superblock, table: Table) -> Superblock:
     """Return the superblock with another table of members."""
-    is_member = any(one.incarnation == superblock.incarnation for one in table.members)
+    there = {one.incarnation for one in table.members}
+    is_member = superblock.incarnation in there
+    dropped = tuple(one for one in superblock.members if one.incarnation not in there)
+    own = () if superblock.own is None else (superblock.own,)
     return msgspec.structs.replace(
         superblock,
         role=Role.VOTER if is_member else superblock.role,
         epoch=table.epoch,
         members=table.members,
-        members_next=() if is_member else superblock.members_next,
+        outside=dropped if is_member else own,
         epoch_start=table.start,
         epoch_view=table.view,
     )

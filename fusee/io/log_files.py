@@ -68,7 +68,7 @@ class NewGroup(msgspec.Struct, frozen=True):
     shard_count: int = SHARD_COUNT
     epoch: int = 0
     members: tuple[Member, ...] = ()
-    members_next: tuple[Member, ...] = ()
+    outside: tuple[Member, ...] = ()
     unknown: Unknown | None = None
     """What a new member of a group that has a log cannot speak about."""
     origin: Origin | None = None
@@ -218,7 +218,7 @@ def format_directory(device: Device, new: NewGroup, *, now_us: int) -> Stored:
         shard_count=new.shard_count,
         epoch=new.epoch,
         members=new.members,
-        members_next=new.members_next,
+        outside=new.outside,
         unknown=new.unknown,
         checkpoint=begin,
         origin=new.origin,

@@ -35,7 +35,7 @@ from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Checkpoint, Role, Superblock, SuperblockFault, SuperblockRefused
 from fusee.vr.checkpoints import Checkpoints
 from fusee.vr.state import Limits, ReplicaState, ReplicaStatus, Timing
-from fusee.vr.table import Table
+from fusee.vr.table import Table, guests_of
 from fusee.vr.tail import LogTail
 
 if TYPE_CHECKING:
@@ -101,6 +101,7 @@ class OpenedMember(msgspec.Struct, frozen=True):
             durable={slot: OpNumber(durable_op)},
             incarnation=superblock.incarnation,
             table=table,
+            guests=guests_of(superblock),
             boot=superblock.boot_count,
             lives=superblock.lives,
             remembered={row.incarnation: row for row in superblock.remembered},

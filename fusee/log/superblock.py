@@ -174,8 +174,8 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     boot_count: int = 0
     epoch: int = 0
     members: tuple[Member, ...] = ()
-    members_next: tuple[Member, ...] = ()
-    """Of a learner: the row that it is to have."""
+    outside: tuple[Member, ...] = ()
+    """Its own row while `members` lack it; else those that the last table has dropped (M-6)."""
     view: int = 0
     log_view: int = 0
     vouch: BatchId = BatchId()
@@ -209,8 +209,8 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def own(self) -> Member | None:
-        """This directory's row; None if another one has taken its slot."""
-        rows = (*self.members, *self.members_next)
+        """This directory's row; None if it is alone, or an earlier build saw it replaced."""
+        rows = (*self.members, *self.outside)
         return next((row for row in rows if row.incarnation == self.incarnation), None)
 
     @property

@@ -15,12 +15,13 @@ import msgspec
 from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import MEMBERS_MAX
 from fusee.log.batch import BatchKind, sections
-from fusee.log.superblock import BatchId, Member
+from fusee.log.superblock import BatchId, Member, Role
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
+    from fusee.log.superblock import Superblock
 
 FIRST_EPOCH = 1
 """The epoch that a group is founded in."""
@@ -57,6 +58,19 @@ class Table(msgspec.Struct, frozen=True):
             for member in self.members
             if member.incarnation not in there
         )
+
+
+def is_replaced(superblock: Superblock) -> bool:
+    """Whether a directory was a member of its group, and knows another one in its slot."""
+    was_member = superblock.is_of_group and superblock.role is not Role.LEARNER
+    return was_member and superblock.own not in superblock.members
+
+
+def guests_of(superblock: Superblock) -> tuple[Member, ...]:
+    """Return the guests of a replica that opens: the replaced, until its epoch has begun (M-6)."""
+    if superblock.log_view >= superblock.epoch_view or superblock.own in superblock.outside:
+        return ()
+    return Table(members=superblock.outside).without(Table(members=superblock.members))
 
 
 def section_of(members: Sequence[Member]) -> tuple[int, bytes]:

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Meta
 
 from fusee.base.limits import MEMBERS_MAX
-from fusee.vr.table import GUESTS_FROM
+from fusee.vr.table import GUESTS_FROM, guests_of
 
 if TYPE_CHECKING:
     from collections.abc import Set as AbstractSet
@@ -144,6 +144,7 @@ def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
         superblock.group_id,
         superblock.epoch,
         superblock.members,
+        guests_of(superblock),
         own=superblock.own,
         origin=superblock.origin,
     )

@@ -58,8 +58,6 @@ class Machine(World):
         """Whether another machine is to have its place, or has."""
         self.is_retired = False
         """Whether the group has decided so."""
-        self.is_refused = False
-        """Whether its directory was refused, and rightly: then nobody tries again."""
         self.disks_lost = 0
         self._moves = 0
         self.network: Network
@@ -116,7 +114,7 @@ class Machine(World):
         return f"{host_of(self.slot, self._moves)}:{PORT}"
 
     def _boot(self) -> None:
-        if not (self.is_away or self.is_refused):
+        if not self.is_away:
             super()._boot()
 
     @property

@@ -18,7 +18,7 @@ MISHAPS: Final = {"replace-well": 0.15}
 MISHAP_MARKS: Final = (
     *(f"fault:{kind}" for kind in MISHAPS),
     "replace:of-primary", "retired:stays", "retired:comes-back", "retired:unaware",
-    "retired:refused",
+    "retired:aware",
 )  # fmt: skip
 LOOK_S: Final = 0.02
 

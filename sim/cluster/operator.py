@@ -83,7 +83,7 @@ class Operator:
             await asyncio.sleep(off_s)
             old.marks.hit("retired:comes-back")
             old.begin()
-        while not old.is_refused:  # Nothing else ends the wait of who has called it.
+        while True:  # Nothing else ends the wait of who has called it.
             await asyncio.sleep(self._random.choice(RESTARTS_S))
             old.crash()
 

@@ -1,7 +1,6 @@
-"""Directories that must not act for the group, and the only ones that may be refused.
+"""Directories that must not act for the group.
 
 M-4, M-7  who is not in the table of an epoch neither votes nor leads in it
-L-1       a directory that knows another one in its slot does not open again
 """
 
 from __future__ import annotations
@@ -15,7 +14,6 @@ if TYPE_CHECKING:
 
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
-    from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
 
 OF_MEMBERS: Final = frozenset((Commit, DoViewChange, ExitView, Prepare, StartView))
@@ -32,12 +30,4 @@ def out_of_turn(
                 f"replica {process.world.slot} sends {type(message).__name__} in epoch"
                 f" {message.epoch}, of which it is no member (M-4)"
             )
-    return None
-
-
-def reason_to_refuse(machine: Machine) -> str | None:
-    """Return why the directory of a machine must not be opened, as a mark; None if it must be."""
-    superblock = machine.platters.superblock
-    if machine.has_successor and superblock is not None and superblock.own is None:
-        return "retired:refused"
     return None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.errors import DirectoryRefused
 from fusee.engine.commitlog import Following
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, segment_number
@@ -13,9 +12,9 @@ from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.rebuilt import compare, table_of
 from fusee.testing.checkers.waiting import forgotten
 from fusee.testing.world import Watcher
+from fusee.vr.table import is_replaced
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.folded import Folded
-from sim.cluster.outsiders import reason_to_refuse
 from sim.cluster.promises import Promises
 from sim.cluster.retention import overstayed
 
@@ -48,8 +47,6 @@ class Witness(Watcher):
         self._ledger = ledger
         self._random = random
         self._known_op: dict[ReplicaProcess, int] = {}
-        self._refusals: dict[Machine, str | None] = {}
-        """Why the present life of a machine must be refused."""
         self._damage: set[tuple[int, int, int]] = set()
         """Machine, file and unit of all that a replica has met."""
 
@@ -183,7 +180,6 @@ class Witness(Watcher):
         self._ledger.life += 1
         machine: Machine = process.world  # type: ignore[assignment]
         process.device.watcher = machine.platters
-        self._refusals[machine] = reason_to_refuse(machine)
         machine.decay()
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
@@ -203,10 +199,8 @@ class Witness(Watcher):
         """The engine follows its group."""
         process.watch_roles()  # type: ignore[attr-defined]
         machine: Machine = process.world  # type: ignore[assignment]
-        if reason := self._refusals[machine]:
-            self._ledger.blame(f"replica {machine.slot} opens what it must not ({reason})")
-        if machine.is_retired:
-            machine.marks.hit("retired:unaware")
+        if machine.is_retired and (superblock := machine.platters.superblock) is not None:
+            machine.marks.hit("retired:aware" if is_replaced(superblock) else "retired:unaware")
 
     def on_role(self, process: ReplicaProcess, role: Role, *, has_led: bool) -> None:
         """An engine has taken up a role. After a deposition it knows what is decided, no more."""
@@ -240,16 +234,13 @@ class Witness(Watcher):
             self._ledger.blame(f"replica {process.world.slot}, {when}: {text}")
 
     def on_end(self, process: Process) -> None:
-        """A member's own disk is never refused: one copy of anything is damaged at most."""
+        """A member's disk is never refused here: one copy of anything is damaged at most."""
         machine: Machine = process.world  # type: ignore[assignment]
         machine.platters.cut_off()
         self.promises.look_at(machine)
-        refusal, process.refusal = process.refusal, None
-        if isinstance(refusal, DirectoryRefused) and (reason := self._refusals[machine]):
-            machine.marks.hit(reason)
-            machine.is_refused = True
-        elif refusal is not None:
-            self._ledger.blame(f"a member's disk was refused: {refusal}")
+        if process.refusal is not None:
+            self._ledger.blame(f"a member's disk was refused: {process.refusal}")
+            process.refusal = None
 
     # ------------------------------------------------------------ the end
 

@@ -9,7 +9,7 @@ from fusee.io.log_files import format_directory
 from fusee.log.superblock import BatchId, Role
 from fusee.vr.ready import Save
 from fusee.vr.state import Limits, Timing
-from fusee.vr.table import GUESTS_FROM, Table
+from fusee.vr.table import GUESTS_FROM, Table, is_replaced
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog, member_device
 from tests.support.ram_device import RamDevice
@@ -41,6 +41,7 @@ def test_a_learner_is_a_member_once_a_table_has_it():
     state = state_of(log)
     assert (state.slot, state.has_vote, state.was_member) == (GUESTS_FROM + 1, False, False)
     assert log.opened.superblock.own == NEW
+    assert not is_replaced(log.opened.superblock)
 
     log.do(Save(4, 0, BatchId(), None, NEXT))
     log = MemberLog(device)
@@ -55,4 +56,16 @@ def test_a_replaced_member_knows_that_it_is_none():
 
     log = MemberLog(device)
     state = state_of(log)
-    assert (state.has_vote, state.was_member, log.opened.superblock.own) == (False, True, None)
+    assert (state.has_vote, state.was_member, state.guests) == (False, True, ())
+    assert is_replaced(log.opened.superblock)
+    assert log.opened.superblock.own == MEMBERS[1]
+
+
+def test_the_replaced_are_guests_after_a_restart_until_the_epoch_has_begun():
+    device = member_device(slot=2)
+    MemberLog(device).do(Save(4, 0, BatchId(), None, NEXT))
+    log = MemberLog(device)
+    assert state_of(log).guests == (replace(MEMBERS[1], slot=GUESTS_FROM + 1),)
+
+    log.do(Save(4, 4, BatchId(), None, NEXT))
+    assert state_of(MemberLog(device)).guests == ()

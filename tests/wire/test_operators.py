@@ -136,7 +136,7 @@ def test_the_largest_tables_fit_a_question_and_a_superblock():
     )
     assert is_table(largest)
     assert len(encode(Found(GROUP, largest))) < HELLO_BYTES_MAX
-    superblock = Superblock(GROUP, bytes(16), LogBase(1, 0), members=largest, members_next=largest)
+    superblock = Superblock(GROUP, bytes(16), LogBase(1, 0), members=largest, outside=largest)
     assert isinstance(decode_copy(encode_copy(store(superblock, None), 0), 0), Stored)
 
 
