@@ -34,7 +34,7 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
     if message.view != state.view or not may_speak(state):
         return
     after = message.after
-    end_op = state.head_op if state.is_normal else state.commit_op
+    end_op = state.head_op if state.is_normal else _decided_op(state)
     if after.op >= end_op:
         return
     if after.op < state.tail.base.op:
@@ -51,6 +51,12 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
     batches = fitting(entry.batch for entry in entries)
     if batches:
         ready.messages.append((slot, range_of(state, after, batches)))
+
+
+def _decided_op(state: ReplicaState) -> int:
+    """The end of the last epoch is decided, and who was replaced never hears that again (M-6)."""
+    start = state.table.start
+    return start.op if start.op > state.commit_op and state.tail.holds(start) else state.commit_op
 
 
 def fitting(batches: Iterable[Batch | None]) -> list[Batch]:

@@ -21,7 +21,7 @@ from sim.cluster.group import WholeGroup
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Callable, Coroutine
 
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 
 STEP_S: Final = 0.005
 STEPS_MAX: Final = 2_000
+MOMENT_S: Final = 0.000_02
+"""No message is faster."""
+MOMENTS_MAX: Final = 100_000
 
 
 class ClusterPlay:
@@ -58,6 +61,14 @@ class ClusterPlay:
                 return primary
             await self.sleep(STEP_S)
         raise ScenarioFailed(f"nobody leads: {self.group.describe()}")
+
+    async def until(self, holds: Callable[[], bool], otherwise: str) -> None:
+        """Wait for a moment, and go on before another replica can have heard of it."""
+        for _ in range(MOMENTS_MAX):
+            if holds():
+                return
+            await self.sleep(MOMENT_S)
+        raise ScenarioFailed(f"{otherwise}: {self.group.describe()}")
 
     def backup(self) -> Machine:
         """Return a machine whose replica does not lead."""

@@ -1,0 +1,6 @@
+DESCRIPTION = "Who restarts before its epoch has begun lets the replaced in no more (M-6)."
+MODULE = "fusee.io.group_log"
+FRAGMENT = "outside=dropped if is_member else own,"
+INSTEAD = "outside=() if is_member else own,"
+LEVEL = "cluster"
+SCENARIO = "the_replaced_hand_on_after_a_restart"

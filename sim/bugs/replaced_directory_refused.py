@@ -1,0 +1,6 @@
+DESCRIPTION = "A directory that knows another one in its slot does not open again (M-6)."
+MODULE = "fusee.io.group_log"
+FRAGMENT = "outside=dropped if is_member else own,"
+INSTEAD = "outside=dropped if is_member else superblock.outside,"
+LEVEL = "cluster"
+SCENARIO = "the_replaced_hand_on_after_a_restart"

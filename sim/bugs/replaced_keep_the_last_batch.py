@@ -1,0 +1,6 @@
+DESCRIPTION = "Who was replaced hands on only what a primary has called decided to it (M-6)."
+MODULE = "fusee.vr.catch_up"
+FRAGMENT = "else _decided_op(state)\n"
+INSTEAD = "else state.commit_op\n"
+LEVEL = "cluster"
+SCENARIO = "the_replaced_hand_on_after_a_restart"
