@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from sim.cluster.operator import FOR_GOOD_S
+
 if TYPE_CHECKING:
     from random import Random
 
@@ -18,7 +20,7 @@ MISHAPS: Final = {"replace-well": 0.15}
 MISHAP_MARKS: Final = (
     *(f"fault:{kind}" for kind in MISHAPS),
     "replace:of-primary", "retired:stays", "retired:comes-back", "retired:unaware",
-    "retired:aware",
+    "retired:aware", "retired:off",
 )  # fmt: skip
 LOOK_S: Final = 0.02
 
@@ -51,7 +53,7 @@ class Mishaps:
         if primary is None or primary.world not in well:
             return False
         old = primary.world if random.random() < 0.4 else random.choice(well)
-        group.succeed(old, off_s=random.choice([None, 0.0, 0.3, 1.5]))
+        group.succeed(old, off_s=random.choice([None, 0.0, 0.5, FOR_GOOD_S]))
         return True
 
     def _is_spared(self, machine: Machine) -> bool:

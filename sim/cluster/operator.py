@@ -2,8 +2,8 @@
 
     the disk is lost ──> its replica waits, blank ──some time──> fusee cluster replace, until done
 
-A machine that was well when its successor came is left running, or switched off for a while. After
-that it is started again and again, as by a supervisor that nobody has told.
+A machine that was well when its successor came is left running, or switched off, perhaps for
+good. Else it is started again and again, as by a supervisor that nobody has told.
 
 The command is the product's, on a machine of its own that is never cut off. It may be given too
 little time, and is run again whatever it has said.
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 AGAIN_S: Final = 0.1
 TIMEOUTS_S: Final = (0.005, 0.05, 2.0, 2.0)
 RESTARTS_S: Final = (0.2, 1.0)
+FOR_GOOD_S: Final = 1e6
 OWN_SLOT: Final = 99
 """On the network; no machine has it."""
 
@@ -80,6 +81,7 @@ class Operator:
             old.marks.hit("retired:stays")
         elif not old.is_away:
             old.leave()
+            old.marks.hit("retired:off")
             await asyncio.sleep(off_s)
             old.marks.hit("retired:comes-back")
             old.begin()
