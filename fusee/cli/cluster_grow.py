@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.caller import NoAnswer, ask, ask_group
+from fusee.admin.caller import NoAnswer, ask
 from fusee.admin.growing import members_since, slots_of
 from fusee.admin.joining import CannotJoin, teach
 from fusee.cli.exits import CommandFailed, ExitCode
@@ -20,10 +20,10 @@ from fusee.cli.group_target import (
     parse_addresses,
 )
 from fusee.cli.joining import (
-    AGAIN_S,
     DISK_S,
     learning_timeout_option,
     standing_at,
+    until_led,
     until_members,
 )
 from fusee.cli.options import output_option
@@ -93,21 +93,4 @@ async def _grow(
 
         names = " and ".join(one.name for one in members)
         epoch = await until_members(target, f"{names} are", question, deadline)
-    return members, await _until_led(target, addresses, epoch, deadline)
-
-
-async def _until_led(
-    target: GroupTarget, addresses: tuple[str, ...], epoch: int, deadline: float
-) -> GroupView:
-    """Wait until a quorum of the new members has the log. Fails with 6."""
-    while True:
-        view = target.judged(await ask_group((*target.seeds, *addresses), target.tls))
-        if view is not None and view.primary is not None and view.epoch >= epoch:
-            return view
-        if asyncio.get_running_loop().time() >= deadline:
-            raise CommandFailed(
-                ExitCode.UNKNOWN,
-                f"the group has its new members since epoch {epoch}, and nobody leads them yet. Can"
-                " they reach each other? See: fusee cluster status",
-            )
-        await asyncio.sleep(AGAIN_S)
+    return members, await until_led(target, addresses, epoch, deadline)

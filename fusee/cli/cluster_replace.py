@@ -19,7 +19,7 @@ from fusee.cli.group_target import (
     group_options,
     no_replica,
 )
-from fusee.cli.joining import DISK_S, learning_timeout_option, standing_at, until_members
+from fusee.cli.joining import DISK_S, learning_timeout_option, standing_at, until_led, until_members
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
 from fusee.wire.operators import Replace
@@ -47,7 +47,8 @@ def replace(
 ) -> None:
     """Let a blank replica take the place of one whose directory is lost.
 
-    Done (0) is said when the group has decided it. The same command goes on with what was cut off.
+    Done (0) is said when one of the new members leads: then the old one is needed no more. The same
+    command goes on with what was cut off.
     """
     try:
         address = join_address(*split_address(address))
@@ -75,6 +76,15 @@ async def take_in(
     Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
+    member, epoch = await _decided(target, view, name, address, is_sure, deadline)
+    # Until then the old one may have what the others lack, and whoever hears "done" ends it (M-6).
+    await until_led(target, (address,), epoch, deadline)
+    return member, epoch
+
+
+async def _decided(
+    target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, deadline: float
+) -> tuple[Member, int]:
     new = await standing_at(target, address)
     there = next((one for one in new.members if one.incarnation == new.incarnation), None)
     if there is not None and there.name == name and new.group_id == view.group_id:

@@ -66,3 +66,20 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
         f"{who} not taken in yet: {missing}\nThe same command goes on with it; see: fusee cluster"
         " status",
     )
+
+
+async def until_led(
+    target: GroupTarget, addresses: tuple[str, ...], epoch: int, deadline: float
+) -> GroupView:
+    """Wait until a quorum of the new members has the log. Fails with 6."""
+    while True:
+        view = target.judged(await ask_group((*target.seeds, *addresses), target.tls))
+        if view is not None and view.primary is not None and view.epoch >= epoch:
+            return view
+        if asyncio.get_running_loop().time() >= deadline:
+            raise CommandFailed(
+                ExitCode.UNKNOWN,
+                f"the group has its new members since epoch {epoch}, and nobody leads them yet. Can"
+                " they reach each other? See: fusee cluster status",
+            )
+        await asyncio.sleep(AGAIN_S)
