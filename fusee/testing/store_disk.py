@@ -63,6 +63,11 @@ class StoreDisk:
         """Remember that the database is damaged."""
         self.is_condemned = True
 
+    def set_back(self, earlier: StoreDisk) -> None:
+        """Hold what the last commit has left on another disk."""
+        self._forget()
+        self._images, self.is_condemned = earlier._images[-1:], earlier.is_condemned
+
     def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
         """End a life. Of the savepoint and the commits behind it, oldest first, one is left."""
         self._forget()
@@ -152,6 +157,12 @@ class StoreDisks:
     def keep(self, store_op: int) -> None:
         """Remove all but one."""
         self._disks = {op: disk for op, disk in self._disks.items() if op == store_op}
+
+    def set_back(self, earlier: StoreDisks) -> None:
+        """Hold the databases of another machine, as when a snapshot of the volume is restored."""
+        self._disks = {}
+        for store_op, disk in earlier._disks.items():
+            self.place(store_op).set_back(disk)
 
     def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
         """End a life; see `StoreDisk.crash`."""

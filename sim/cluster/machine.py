@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.limits import UNIT_SIZE
 from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory
+from fusee.log.member_scan import MemberBarred
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import Member
 from fusee.testing.device import SimDevice
@@ -23,6 +24,7 @@ from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
     from fusee.embed.programs import Registry
+    from fusee.testing.disk import Disk
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness
 
@@ -58,6 +60,14 @@ class Machine(World):
         """Whether another machine is to have its place, or has."""
         self.is_retired = False
         """Whether the group has decided so."""
+        self.is_set_back = False
+        """Whether its disk is an earlier copy of itself."""
+        self.is_barred = False
+        """Whether that copy was found out, and has been refused since."""
+        self.own_disk: Disk | None = None
+        """While it has the directory of another member instead."""
+        self.reason_to_refuse: str | None = None
+        """Why its present life must not open."""
         self.disks_lost = 0
         self._moves = 0
         self.network: Network
@@ -101,12 +111,36 @@ class Machine(World):
     def lose_disk(self, *, moves: bool = False) -> None:
         """Let it die, and come back with an empty disk; at another address if it `moves`."""
         self.crash()
+        self.mount_own()
         self.disk.wipe()
+        self.is_set_back = self.is_barred = False
         self.platters = Platters(self.disk)
         self.written.clear()
         self.stores, self.was_store_hurt = MortalStores(self), False
         self.disks_lost += 1
         self._moves += moves
+
+    def mount(self, other: Machine) -> None:
+        """Let it die, and come back on what the directory of another member holds."""
+        self.crash()
+        self.own_disk, self.disk = self.disk, other.disk.clone()
+
+    def mount_own(self) -> None:
+        """Give it back its own directory."""
+        self.disk, self.own_disk = self.own_disk or self.disk, None
+
+    def on_refused(self, reason: str) -> None:
+        """Its directory was refused, and rightly. Whoever has mixed up two of them sees why."""
+        self.marks.hit(reason)
+        self.is_barred = self.own_disk is None
+        self.mount_own()
+
+    def on_error(self, text: str, error: BaseException | None) -> None:
+        """Our own code has raised; a copy that was found out is meant to (L-5)."""
+        if self.is_set_back and isinstance(error, MemberBarred):
+            self.marks.hit("set-back:barred")
+        else:
+            super().on_error(text, error)
 
     @property
     def address(self) -> str:
@@ -137,6 +171,8 @@ class Machine(World):
 
         One in a segment: of two frames that lie side by side the one tells what the other was.
         """
+        if self.is_set_back or self.own_disk is not None:
+            return  # A copy that cannot read its end denies nothing; the other is not this disk.
         random = self.random
         if self.lives > 1 and random.random() < self.rot * STORE_LOST:
             self.stores, self.was_store_hurt = MortalStores(self), True

@@ -1,6 +1,8 @@
 """What people do to a group while everything else goes wrong.
 
 replace-well   a member that is well gives its place to a new machine, and is not switched off
+set-back       the one bad disk is put back to an earlier copy: it must be barred, and is replaced
+mixed-up       a machine is started on the directory of another member: it must be refused
 """
 
 from __future__ import annotations
@@ -8,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from sim.cluster.operator import FOR_GOOD_S
+from sim.cluster.snapshots import Snapshot
 
 if TYPE_CHECKING:
     from random import Random
@@ -15,14 +18,17 @@ if TYPE_CHECKING:
     from sim.cluster.group import WholeGroup
     from sim.cluster.machine import Machine
 
-MISHAPS: Final = {"replace-well": 0.15}
+MISHAPS: Final = {"replace-well": 0.15, "set-back": 0.25, "mixed-up": 0.1}
 """With the share of seeds that have it. They are long stories, and one brings a fourth machine."""
 MISHAP_MARKS: Final = (
     *(f"fault:{kind}" for kind in MISHAPS),
     "replace:of-primary", "retired:stays", "retired:comes-back", "retired:unaware",
-    "retired:aware", "retired:off",
+    "retired:aware", "retired:off", "set-back:barred", "set-back:replaced", "refused:set-back",
+    "refused:of-another",
 )  # fmt: skip
 LOOK_S: Final = 0.02
+RESTART: Final = 0.03
+"""How often a look restarts a machine that was copied: the others' disks note that (RM-1)."""
 
 
 class Mishaps:
@@ -36,6 +42,7 @@ class Mishaps:
         self._random = random
         self._group = group
         self._sick = group.machines[sick]
+        self._snapshot: Snapshot | None = None
 
     async def happen(self, kind: str, within_s: float) -> None:
         """Wait for some part of a storm, and then for an occasion, until this is cancelled."""
@@ -50,10 +57,37 @@ class Mishaps:
         group, random = self._group, self._random
         well = [one for one in group.witness.members if one.is_serving and self._is_spared(one)]
         primary = group.primary
-        if primary is None or primary.world not in well:
+        # A new machine remembers nothing, and would believe a copy.
+        if primary is None or primary.world not in well or self._sick.is_set_back:
             return False
         old = primary.world if random.random() < 0.4 else random.choice(well)
         group.succeed(old, off_s=random.choice([None, 0.0, 0.5, FOR_GOOD_S]))
+        return True
+
+    def _set_back(self) -> bool:
+        """Take a copy of the bad disk; put it back when the others know more than that."""
+        group, sick, snapshot = self._group, self._sick, self._snapshot
+        for machine in group.machines:
+            group.witness.promises.look_at(machine)
+        superblock = sick.platters.superblock
+        if superblock is None or sick.has_successor or not self._is_spared(sick):
+            return False
+        if snapshot is None or snapshot.superblock.incarnation != superblock.incarnation:
+            self._snapshot = Snapshot(sick, superblock)
+            return False
+        if not snapshot.would_be_noticed():
+            if sick.is_serving and self._random.random() < RESTART:
+                sick.crash()
+            return False
+        snapshot.restore()
+        group.operator.await_barring(sick)
+        return True
+
+    def _mixed_up(self) -> bool:
+        one, other = self._random.sample(self._group.machines, 2)
+        if not (one.is_serving and other.is_serving) or one.name == other.name:
+            return False
+        one.mount(other)
         return True
 
     def _is_spared(self, machine: Machine) -> bool:

@@ -59,6 +59,11 @@ class Operator:
         self._cases.add(new)
         self._begin(self._move(old, new, off_s))
 
+    def await_barring(self, machine: Machine) -> None:
+        """Have a replica that was set back replaced, once its directory is refused."""
+        self._cases.add(machine)
+        self._begin(self._begin_anew(machine))
+
     def sees_to(self, member_slot: int) -> bool:
         """Whether somebody waits to have a slot."""
         return any(machine.member_slot == member_slot for machine in self._cases)
@@ -74,6 +79,14 @@ class Operator:
 
     def _begin(self, work: Coroutine[Any, Any, None]) -> None:
         self._loop.create_task(work).add_done_callback(lambda task: task.result())
+
+    async def _begin_anew(self, machine: Machine) -> None:
+        while machine.is_set_back:  # Its disk may be lost before that.
+            await asyncio.sleep(AGAIN_S)
+            if machine.is_barred:
+                machine.lose_disk()
+        await self._replace(machine, 0.0)
+        machine.marks.hit("set-back:replaced")
 
     async def _move(self, old: Machine, new: Machine, off_s: float | None) -> None:
         await self._replace(new, 0.0, is_sure=True)

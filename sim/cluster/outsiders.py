@@ -1,19 +1,22 @@
-"""Directories that must not act for the group.
+"""Directories that must not act for the group, and the only ones that may be refused.
 
 M-4, M-7  who is not in the table of an epoch neither votes nor leads in it
+L-5       a copy that others know better than never passes for its member, nor opens once told
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.vr.messages import Commit, DoViewChange, ExitView, Prepare, StartView
+from fusee.log.superblock import Role
+from fusee.vr.messages import Commit, DoViewChange, ExitView, Introduction, Prepare, StartView
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
+    from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
 
 OF_MEMBERS: Final = frozenset((Commit, DoViewChange, ExitView, Prepare, StartView))
@@ -30,4 +33,16 @@ def out_of_turn(
                 f"replica {process.world.slot} sends {type(message).__name__} in epoch"
                 f" {message.epoch}, of which it is no member (M-4)"
             )
+    elif type(message) is Introduction and process.world.is_set_back and not message.fault:
+        return f"replica {process.world.slot} was set back, and passes for its member (L-5)"
+    return None
+
+
+def reason_to_refuse(machine: Machine) -> str | None:
+    """Return why a machine must not open the directory that it has, as a mark; None if it must."""
+    if machine.own_disk is not None:
+        return "refused:of-another"
+    superblock = machine.platters.superblock
+    if machine.is_set_back and superblock is not None and superblock.role is Role.BARRED:
+        return "refused:set-back"
     return None

@@ -44,6 +44,14 @@ class Platters:
         """Up to these nothing is missing."""
         self._last_op = 0
 
+    def clone(self) -> Platters:
+        """Return what was so at the last `look`, for when the disk is set back to that."""
+        other = Platters(self._disk)
+        other.superblock, other._last_op = self.superblock, self._last_op
+        other._before = dict(self._before)
+        other._staged |= {log_gen: dict(log) for log_gen, log in self._staged.items()}
+        return other
+
     # ------------------------------------------------------------ what it holds
 
     @property

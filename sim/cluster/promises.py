@@ -66,7 +66,9 @@ class Promises:
         superblock = disk.superblock
         if superblock is None or superblock is before:
             return
-        if self._disks.setdefault(superblock.incarnation, disk) is not disk:
+        # A copy never takes the place of the disk here: what it comes to hold decides nothing.
+        is_known = self._disks.setdefault(superblock.incarnation, disk) is disk
+        if not (is_known or machine.is_set_back):
             self._blame(f"replica {machine.slot} is back in the name of a disk that is lost (L-1)")
         now = superblock.epoch, superblock.view, superblock.log_view
         was, self._promised[disk] = self._promised.get(disk, now), now

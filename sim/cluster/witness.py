@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.errors import DirectoryRefused
 from fusee.engine.commitlog import Following
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, segment_number
@@ -15,6 +16,7 @@ from fusee.testing.world import Watcher
 from fusee.vr.table import is_replaced
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.folded import Folded
+from sim.cluster.outsiders import reason_to_refuse
 from sim.cluster.promises import Promises
 from sim.cluster.retention import overstayed
 
@@ -180,6 +182,7 @@ class Witness(Watcher):
         self._ledger.life += 1
         machine: Machine = process.world  # type: ignore[assignment]
         process.device.watcher = machine.platters
+        machine.reason_to_refuse = reason_to_refuse(machine)
         machine.decay()
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
@@ -199,6 +202,8 @@ class Witness(Watcher):
         """The engine follows its group."""
         process.watch_roles()  # type: ignore[attr-defined]
         machine: Machine = process.world  # type: ignore[assignment]
+        if reason := machine.reason_to_refuse:
+            self._ledger.blame(f"replica {machine.slot} opens what it must not ({reason})")
         if machine.is_retired and (superblock := machine.platters.superblock) is not None:
             machine.marks.hit("retired:aware" if is_replaced(superblock) else "retired:unaware")
 
@@ -234,13 +239,15 @@ class Witness(Watcher):
             self._ledger.blame(f"replica {process.world.slot}, {when}: {text}")
 
     def on_end(self, process: Process) -> None:
-        """A member's disk is never refused here: one copy of anything is damaged at most."""
+        """A member's own disk is never refused: one copy of anything is damaged at most."""
         machine: Machine = process.world  # type: ignore[assignment]
         machine.platters.cut_off()
         self.promises.look_at(machine)
-        if process.refusal is not None:
-            self._ledger.blame(f"a member's disk was refused: {process.refusal}")
-            process.refusal = None
+        refusal, process.refusal = process.refusal, None
+        if isinstance(refusal, DirectoryRefused) and machine.reason_to_refuse:
+            machine.on_refused(machine.reason_to_refuse)
+        elif refusal is not None:
+            self._ledger.blame(f"a member's disk was refused: {refusal}")
 
     # ------------------------------------------------------------ the end
 

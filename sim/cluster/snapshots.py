@@ -1,0 +1,58 @@
+"""A copy of all that a machine has on its disk, and whether others could tell it from the disk.
+
+Nobody can notice what nobody knows (docs/cluster.md). So a copy is put back only where every other
+disk remembers more of its member, as in `sim/protocol/restored.py`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.cluster.stores import MortalStores
+
+if TYPE_CHECKING:
+    from fusee.log.superblock import Remembered, Superblock
+    from sim.cluster.machine import Machine
+
+
+class Snapshot:
+    """Taken while the replica runs: no write that is on its way is in it."""
+
+    def __init__(self, machine: Machine, superblock: Superblock) -> None:
+        self.superblock = superblock
+        self._machine = machine
+        self._disk = (machine.own_disk or machine.disk).clone()
+        self._platters = machine.platters.clone()
+        self._written = dict(machine.written)
+        self._stores = MortalStores(machine)
+        self._stores.set_back(machine.stores)
+
+    def would_be_noticed(self) -> bool:
+        """Whether whoever it meets knows better, also after a loss of power."""
+        machine, incarnation = self._machine, self.superblock.incarnation
+        others = [one.platters.superblock for one in machine.witness.machines if one is not machine]
+        return all(
+            other is not None
+            and any(row.incarnation == incarnation and self._lacks(row) for row in other.remembered)
+            for other in others
+        )
+
+    def _lacks(self, said: Remembered) -> bool:
+        own = self.superblock
+        # It denies nothing that it is in doubt about, and an opening may add the next batch (S-11).
+        last_op = max(len(self._platters.frames) + 1, own.unknown.last_op if own.unknown else 0)
+        return (
+            said.boot > own.boot_count
+            or said.view > own.view + 1  # As far as it may go on its own (R-1).
+            or (said.log_view, said.op) > (own.view, last_op)
+        )
+
+    def restore(self) -> None:
+        """Let the machine die, and come back on this."""
+        machine = self._machine
+        machine.crash()
+        machine.mount_own()
+        machine.disk.set_back(self._disk)
+        machine.platters, machine.stores = self._platters, self._stores
+        machine.written = self._written
+        machine.is_set_back = True
