@@ -50,7 +50,9 @@ if TYPE_CHECKING:
     from fusee.io.surroundings import Surroundings
     from fusee.io.tls import Tls
     from fusee.io.wakeup import Wake
+    from fusee.log.device import Device
     from fusee.log.superblock import Superblock
+    from fusee.store.stores import Stores
     from fusee.vr.status import NodeStatus
     from fusee.wire.hello import Self
 
@@ -86,10 +88,11 @@ async def assemble_member(
         calibration = await beside(measure, "fusee-calibration", surroundings.run_aside, wake)
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
-        superblock = await await_group(device, cluster, surroundings, tls, opening)
+        stores = StoreFiles(path)
+        superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
         me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
-        store = ReplicaStore(StoreFiles(path), superblock, wake)
+        store = ReplicaStore(stores, superblock, wake)
         thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)
         await open_node(thread, store, me, cluster)
         assembly = take_seat(thread, space, clock, store, cluster.me)
@@ -234,7 +237,8 @@ class Space:
 
 
 async def await_group(
-    device: FileDevice,
+    device: Device,
+    stores: Stores,
     cluster: Cluster,
     surroundings: Surroundings,
     tls: Tls | None,
@@ -257,7 +261,7 @@ async def await_group(
             port,
             tls,
             on_waiting=waiting,
-            checkpoint=partial(founding_checkpoint, device),
+            checkpoint=partial(founding_checkpoint, device, stores),
         )
     finally:
         opening.is_blank = False

@@ -15,13 +15,13 @@ from fusee.log.superblock import BatchId, Checkpoint
 from fusee.store.export import checkpoint_at
 from fusee.store.following import follow
 from fusee.store.opening import open_database
-from fusee.store.places import FilePlace, file_of
 
 if TYPE_CHECKING:
-    from fusee.io.file_device import FileDevice
+    from fusee.log.device import Device
+    from fusee.store.stores import Stores
 
 
-def founding_checkpoint(device: FileDevice) -> Checkpoint:
+def founding_checkpoint(device: Device, stores: Stores) -> Checkpoint:
     """Bring the store of a locked directory to the end of its log, durably; return what it is.
 
     That is none where the log reaches back to its first batch: the others take it as it is. Raises
@@ -30,7 +30,7 @@ def founding_checkpoint(device: FileDevice) -> Checkpoint:
     superblock = read_superblock(device)
     if superblock is None or superblock.base.op == 0:
         return Checkpoint()
-    base, place = superblock.base, FilePlace(device.directory, file_of(superblock.store_op))
+    base, place = superblock.base, stores.place(superblock.store_op)
     with closing(open_database(place, superblock.group_id, base_op=base.op)) as store:
         scan = LogScan(device.read, device.files(), superblock)
         follow(store, BatchId(base.op, base.hash), scan.batches())

@@ -210,7 +210,9 @@ class ReplicaProcess(Process):
         world, surroundings = self.world, self.engine._surroundings
         replicas = {member.name: member.address for member in world.members}
         cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)
-        superblock = await await_group(self.device, cluster, surroundings, None, Opening())
+        superblock = await await_group(
+            self.device, world.stores, cluster, surroundings, None, Opening()
+        )
         me = checked_self(superblock, cluster)
         space = Space(wake)
         open_log = partial(

@@ -18,6 +18,7 @@ from fusee.log.superblock import Member
 from fusee.node.founding_store import founding_checkpoint
 from fusee.store.opening import open_database
 from fusee.store.places import FilePlace
+from fusee.store.stores import StoreFiles
 from tests.support.submitters import InlineSubmitter
 
 if TYPE_CHECKING:
@@ -116,7 +117,9 @@ def founded(directory: Path) -> Superblock:
         for slot, name in enumerate("abc")
     )
     own = Member(0, "a", "127.0.0.1:1", superblock.incarnation)
-    found_group(device, (own, *members[1:]), founding_checkpoint(device))
+    found_group(
+        device, (own, *members[1:]), founding_checkpoint(device, StoreFiles(device.directory))
+    )
     found = read_superblock(device)
     device.close()
     assert found is not None
