@@ -44,7 +44,7 @@ T = TypeVar("T")
 EVENTS_MAX = 2_000_000
 LOG_LINES_KEPT = 200
 SMALL = SegmentSizes(first_bytes=256 * 1024, next_bytes=512 * 1024)
-LOGGERS = tuple(map(logging.getLogger, ("fusee", "fusee.peers", "fusee.workflow")))
+LOGGERS = tuple(map(logging.getLogger, ("fusee", "fusee.node", "fusee.peers", "fusee.workflow")))
 
 
 @dataclass(frozen=True, slots=True)
