@@ -25,6 +25,7 @@ from sim.protocol.disk import GROUP
 if TYPE_CHECKING:
     from fusee.embed.programs import Registry
     from fusee.testing.disk import Disk
+    from fusee.testing.process import Process
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness
 
@@ -56,6 +57,8 @@ class Machine(World):
         self.members = witness.promises.tables[FIRST_EPOCH]
         """As the code of its application has them."""
         self.name = self.members[member_slot].name
+        self.is_alone = False
+        """Whether its engine is of no group yet, and no replica."""
         self.has_successor = False
         """Whether another machine is to have its place, or has."""
         self.is_retired = False
@@ -95,7 +98,9 @@ class Machine(World):
         else:
             self.disks_lost = 1  # Operators and checkers see no difference.
 
-    def _make_process(self, registry: Registry) -> ReplicaProcess:
+    def _make_process(self, registry: Registry) -> Process:
+        if self.is_alone:
+            return super()._make_process(registry)
         return ReplicaProcess(self, self.lives, registry)
 
     def begin(self) -> None:

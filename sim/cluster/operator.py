@@ -12,13 +12,17 @@ little time, and is run again whatever it has said.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.admin.caller import NoAnswer, ask_group
+from fusee.admin.caller import NoAnswer, ask, ask_group
+from fusee.admin.founding_plan import CannotFound, carry_out, plan_founding
 from fusee.admin.joining import CannotJoin
 from fusee.cli.cluster_replace import take_in
 from fusee.cli.exits import CommandFailed
 from fusee.cli.group_target import GroupTarget
+from fusee.cli.joining import until_led
+from fusee.vr.table import FIRST_EPOCH
 from sim.cluster.loops import ThreadLoop
 from sim.protocol.disk import GROUP
 
@@ -47,6 +51,13 @@ class Operator:
         self._machines = witness.machines
         self._loop = ThreadLoop(network, OWN_SLOT, self._on_error, lambda: None, delay_us=lambda: 0)
         self._cases: set[Machine] = set()
+        self.is_founding = False
+
+    def found(self) -> None:
+        """Have the machines made a group, with the log of the first."""
+        self.is_founding = True
+        self._cases.update(self._machines)
+        self._begin(self._found())
 
     def see_to(self, machine: Machine, after_s: float = 0.0) -> None:
         """Have a replica replaced, beginning after a while; unless that is being done."""
@@ -79,6 +90,28 @@ class Operator:
 
     def _begin(self, work: Coroutine[Any, Any, None]) -> None:
         self._loop.create_task(work).add_done_callback(lambda task: task.result())
+
+    async def _found(self) -> None:
+        while not await self._run_init():
+            self._machines[0].marks.hit("init:again")
+            await asyncio.sleep(AGAIN_S)
+        self._cases.clear()
+        self.is_founding = False
+
+    async def _run_init(self) -> bool:
+        """Do as `fusee cluster init --from`; return whether it says that it is done."""
+        target, timeout_s = self._target(), self._random.choice(TIMEOUTS_S)
+        try:
+            asked = await ask_group(target.seeds)
+            plan = plan_founding(target.seeds, asked, bytes(16), self._machines[0].name)
+            await carry_out(plan, partial(ask, timeout_s=timeout_s))
+            await until_led(target, (), FIRST_EPOCH, self._loop.time() + timeout_s)
+        except (CannotFound, CommandFailed, NoAnswer):
+            return False
+        return True
+
+    def _target(self) -> GroupTarget:
+        return GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)
 
     async def _begin_anew(self, machine: Machine) -> None:
         while machine.is_set_back:  # Its disk may be lost before that.
@@ -114,7 +147,7 @@ class Operator:
 
     async def _run_command(self, machine: Machine, is_sure: bool) -> bool:
         """Do as `fusee cluster replace`; return whether it says that it is done."""
-        target = GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)
+        target = self._target()
         view = target.judged(await ask_group(target.seeds))
         if view is None:
             return False

@@ -1,5 +1,6 @@
 """What replicas say and what they call decided, held against their disks.
 
+F-2 all are founded with one table
 L-1 no disk comes back in the name of one that is lost
 J5  what is decided is on the disks of a quorum of its epoch
 J3  epochs, views and commits never go back
@@ -66,11 +67,14 @@ class Promises:
         superblock = disk.superblock
         if superblock is None or superblock is before:
             return
+        epoch, members = superblock.epoch, superblock.members
+        if epoch == FIRST_EPOCH and self.tables.setdefault(epoch, members) != members:
+            self._blame(f"replica {machine.slot} is founded with other members (F-2)")
         # A copy never takes the place of the disk here: what it comes to hold decides nothing.
         is_known = self._disks.setdefault(superblock.incarnation, disk) is disk
         if not (is_known or machine.is_set_back):
             self._blame(f"replica {machine.slot} is back in the name of a disk that is lost (L-1)")
-        now = superblock.epoch, superblock.view, superblock.log_view
+        now = epoch, superblock.view, superblock.log_view
         was, self._promised[disk] = self._promised.get(disk, now), now
         if any(one < earlier for one, earlier in zip(now, was, strict=True)):
             self._blame(

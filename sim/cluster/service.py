@@ -45,6 +45,9 @@ class GroupLedger(Ledger):
         """A step with effects was called: by whom?"""
         process = self.caller
         assert process is not None, "somebody calls"
+        if process.world.is_alone:
+            super().on_input(key, attempt, given)
+            return
         seat, now_us = process.engine.life.assembly.seat, process.world.now_us
         if wrong := self.reigns.calls(key, attempt, seat.reign):
             self.blame(wrong)

@@ -71,6 +71,6 @@ class MortalStores(StoreDisks):
             chunks.crash()
 
     def _before(self, sql: str) -> None:
-        process = self._machine.process
+        process = None if self._machine.is_alone else self._machine.process
         if process is not None and sql.startswith(("COMMIT", "PRAGMA wal_checkpoint")):
             process.on_store_write(is_saved=sql != "COMMIT")

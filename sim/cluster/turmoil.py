@@ -81,6 +81,8 @@ class Turmoil:
         sick, random = self._machines[self._weather.sick], self._random
         if sick.disks_lost >= self._weather.losses_max or sick.has_successor:
             return False
+        if self._operator.is_founding:  # Only a group can have a member replaced.
+            return False
         sick.lose_disk(moves=random.random() < 0.3)
         self._operator.see_to(sick, after_s=random.choice([0.0, 0.0, 0.3, 1.5]))
         return True

@@ -10,6 +10,7 @@ from fusee.log.segment import SegmentSizes
 from fusee.record.kinds import RETENTION_S
 from fusee.testing.world import Settings
 from sim.clocks import OFF_US, draw_drift_ppm
+from sim.cluster.growth import GROWTH
 from sim.cluster.mishaps import MISHAPS
 from sim.cluster.stores import STORE_POINTS
 
@@ -20,7 +21,7 @@ FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
     "handover", "kill", "lose-disk", "pause", "reset", "retention", "rot", "slow", "stall",
-    "store", *MISHAPS,
+    "store", *MISHAPS, GROWTH,
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (

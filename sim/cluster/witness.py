@@ -92,20 +92,24 @@ class Witness(Watcher):
     def _take(self, machine: Machine, batch: Batch) -> None:
         """A replica is the first to know that a batch is decided."""
         machine.trace.add(machine.now_us, "decided", batch.op, batch.hash.hex()[:8], machine.slot)
-        self.decided.append(batch)
+        self.learn(batch)
         self.promises.decided(batch)
         if wrong := ahead_of_time(batch, machine.now_us):
             self._ledger.blame(wrong)
         if abs(machine.wall_offset_us) > 2 * SOUND_US:
             machine.marks.hit("fault:clock-of-primary")
+        if batch.kind == BatchKind.EPOCH:
+            self._retire(self.promises.tables[batch.epoch + 1], machine)
+        if any(m.disks_lost and m.process and not m.platters.superblock for m in self.machines):
+            machine.marks.hit("replace:blank-meanwhile")
+
+    def learn(self, batch: Batch) -> None:
+        """The next batch is decided, and what it says is so."""
+        self.decided.append(batch)
         if batch.kind == BatchKind.DATA:
             self._ledger.facts.add(batch)
         elif batch.kind == BatchKind.CHECKPOINT_MARK:
             self._ledger.on_mark(batch.ts_us)
-        elif batch.kind == BatchKind.EPOCH:
-            self._retire(self.promises.tables[batch.epoch + 1], machine)
-        if any(one.process and one.platters.superblock is None for one in self.machines):
-            machine.marks.hit("replace:blank-meanwhile")
 
     def _retire(self, members: tuple[Member, ...], primary: Machine) -> None:
         """A table is decided: a machine may have lost its place to another one."""

@@ -20,6 +20,7 @@ from fusee.testing.plan import POINTS, RandomPlan
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
+from sim.cluster.growth import GROWTH_MARKS, draw_growth
 from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.turmoil import Turmoil
@@ -49,6 +50,7 @@ MARKS: Final = (
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
     *HAPPENINGS,
     *MISHAP_MARKS,
+    *GROWTH_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", "fault:store-lost",
     "fault:store-full", "fault:store-error", "store:hanging", "store:given-up", "check:checkpoint",
@@ -144,6 +146,7 @@ class Seed:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
         self.mishaps = Mishaps(stream(seed, "mishaps"), options.without, group, weather.sick)
+        self.growth = draw_growth(stream(seed, "growth"), options.without, weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
 
@@ -177,11 +180,13 @@ class Seed:
 
     async def _storm(self, name: str, calls: int, time_s: float) -> None:
         weather = self.weather
+        self.callers.is_peace = False
+        work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
+        if self.growth is not None:  # Such a seed has one storm.
+            await self.growth.live_alone()
         for machine in self.group.machines:
             random = stream(self.seed, f"{name} plan {machine.slot}")
             machine.plan = RandomPlan(random, weather.chances, weather.flush_fail, deaths_max=8)
-        self.callers.is_peace = False
-        work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
         mishaps = (self.mishaps.happen(kind, time_s) for kind in self.mishaps.kinds)
         raging = [asyncio.ensure_future(one) for one in (self.turmoil.rage(), *mishaps)]
         await self.world.sleep(time_s)
