@@ -68,6 +68,8 @@ class Checkpoints(msgspec.Struct):
     """`own` came from others, and holds what is missing or damaged in the own log."""
     ruined_op: int | None = None
     """The own store is damaged, and is to be another member's (C-17); by this op it is known."""
+    found_op: int = 0
+    """So far the log may have reached in an earlier life, and the store with it."""
     fetch: Fetch | None = None
     """The checkpoint of another member, on its way here."""
 
@@ -85,8 +87,9 @@ class Checkpoints(msgspec.Struct):
 
 def on_made(state: ReplicaState, checkpoint: Checkpoint) -> None:
     """The store has come to a mark."""
-    assert checkpoint.op <= state.whole_op, "the store is ahead of the log (C-2)"
     known = state.checkpoints
+    reach_op = max(state.whole_op, known.found_op)
+    assert checkpoint.op <= reach_op, "the store is ahead of the log (C-2)"
     if checkpoint.op > known.made.op:
         known.made = checkpoint
         known.was_awaited, known.is_awaited = known.is_awaited, False
@@ -100,7 +103,10 @@ def keep(state: ReplicaState, ready: Ready) -> None:
     known = state.checkpoints
     if known.keeping is not None or not (state.is_normal and may_vouch(state)):
         return
-    is_new = known.made.op > known.own.op
+    if known.made.op > state.commit_op and state.tail.holds(known.made.at):
+        # C-14: after a restart only the store may know that, and no quorum is there to say it.
+        set_commit(state, known.made.op)
+    is_new = known.own.op < known.made.op <= state.whole_op
     checkpoint, before = (known.made, known.own) if is_new else (known.own, known.before)
     # C-4: what goes is in the stores of f + 1 members, and this one has a later checkpoint.
     floor_op = max(known.floor_op, min(before.op, known.settled_op))

@@ -47,6 +47,7 @@ def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     assert state.status is ReplicaStatus.RECOVERING
     state.view_since_ns = now_ns
     state.unwritten_op = state.head_op + 1
+    state.checkpoints.found_op = max(state.head_op, state.unknown_op_max)
     ending.look(state)
     if state.view > state.log_view:
         state.status = ReplicaStatus.VIEW_CHANGE

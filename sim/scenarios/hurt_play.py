@@ -51,6 +51,16 @@ class HurtPlay(ClusterPlay):
             await self.sleep(STEP_S)
         raise ScenarioFailed(f"not all stores catch up: {self.group.describe()}")
 
+    async def leave_behind(self, primary: ReplicaProcess) -> tuple[Machine, Machine]:
+        """Switch a backup off, and let the logs go on without it. Return it, and the other one."""
+        late, third = (one for one in self.group.machines if one is not primary.world)
+        assert late.process is not None
+        head_op = log_of(late.process).head.op
+        late.leave()
+        while log_of(primary)._content.log.base.op <= head_op:
+            await self.work(primary)
+        return late, third
+
     async def fail_store(self, machine: Machine) -> None:
         """Let the next transaction of a store that was never hurt fail, which ruins it."""
         primary = await self.lead()

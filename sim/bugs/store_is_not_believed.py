@@ -1,0 +1,6 @@
+DESCRIPTION = "A checkpoint waits until a quorum says again that its batches are decided (C-14)."
+MODULE = "fusee.vr.checkpoints"
+FRAGMENT = "        set_commit(state, known.made.op)\n"
+INSTEAD = "        pass\n"
+LEVEL = "cluster"
+SCENARIO = "a_store_knows_what_was_decided"
