@@ -1,6 +1,6 @@
 """What people do to a group while everything else goes wrong.
 
-replace-well   a member that is well gives its place to a new machine, and is not switched off
+replace-well   a member that is well gives its place to a new machine, and may stay around
 set-back       the one bad disk is put back to an earlier copy: it must be barred, and is replaced
 mixed-up       a machine is started on the directory of another member: it must be refused
 """
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from sim.cluster.group import WholeGroup
     from sim.cluster.machine import Machine
 
-MISHAPS: Final = {"replace-well": 0.15, "set-back": 0.25, "mixed-up": 0.1}
+MISHAPS: Final = {"replace-well": 0.08, "set-back": 0.12, "mixed-up": 0.1}
 """With the share of seeds that have it. They are long stories, and one brings a fourth machine."""
 MISHAP_MARKS: Final = (
     *(f"fault:{kind}" for kind in MISHAPS),
@@ -67,13 +67,10 @@ class Mishaps:
     def _set_back(self) -> bool:
         """Take a copy of the bad disk; put it back when the others know more than that."""
         group, sick, snapshot = self._group, self._sick, self._snapshot
-        for machine in group.machines:
-            group.witness.promises.look_at(machine)
-        superblock = sick.platters.superblock
-        if superblock is None or sick.has_successor or not self._is_spared(sick):
+        if sick.has_successor or not self._is_spared(sick):
             return False
-        if snapshot is None or snapshot.superblock.incarnation != superblock.incarnation:
-            self._snapshot = Snapshot(sick, superblock)
+        if snapshot is None or snapshot.is_of_a_lost_disk:
+            self._snapshot = Snapshot(sick)
             return False
         if not snapshot.would_be_noticed():
             if sick.is_serving and self._random.random() < RESTART:

@@ -18,8 +18,11 @@ if TYPE_CHECKING:
 class Snapshot:
     """Taken while the replica runs: no write that is on its way is in it."""
 
-    def __init__(self, machine: Machine, superblock: Superblock) -> None:
-        self.superblock = superblock
+    def __init__(self, machine: Machine) -> None:
+        superblock = _superblock_of(machine)
+        assert superblock is not None, "a blank disk is not worth a copy"
+        self._superblock = superblock
+        self._disks_lost = machine.disks_lost
         self._machine = machine
         self._disk = (machine.own_disk or machine.disk).clone()
         self._platters = machine.platters.clone()
@@ -27,10 +30,15 @@ class Snapshot:
         self._stores = MortalStores(machine)
         self._stores.set_back(machine.stores)
 
+    @property
+    def is_of_a_lost_disk(self) -> bool:
+        """Whether its member is no more: nobody remembers that one, or lets it in (L-2)."""
+        return self._disks_lost < self._machine.disks_lost
+
     def would_be_noticed(self) -> bool:
         """Whether whoever it meets knows better, also after a loss of power."""
-        machine, incarnation = self._machine, self.superblock.incarnation
-        others = [one.platters.superblock for one in machine.witness.machines if one is not machine]
+        machine, incarnation = self._machine, self._superblock.incarnation
+        others = [_superblock_of(one) for one in machine.witness.machines if one is not machine]
         return all(
             other is not None
             and any(row.incarnation == incarnation and self._lacks(row) for row in other.remembered)
@@ -38,7 +46,7 @@ class Snapshot:
         )
 
     def _lacks(self, said: Remembered) -> bool:
-        own = self.superblock
+        own = self._superblock
         # It denies nothing that it is in doubt about, and an opening may add the next batch (S-11).
         last_op = max(len(self._platters.frames) + 1, own.unknown.last_op if own.unknown else 0)
         return (
@@ -56,3 +64,8 @@ class Snapshot:
         machine.platters, machine.stores = self._platters, self._stores
         machine.written = self._written
         machine.is_set_back = True
+
+
+def _superblock_of(machine: Machine) -> Superblock | None:
+    machine.witness.promises.look_at(machine)
+    return machine.platters.superblock

@@ -12,8 +12,9 @@ from fusee.io.log_files import format_directory, load_superblock, save_superbloc
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId
 from fusee.testing.device import SimDevice
-from fusee.vr.messages import Prepare, PrepareOk
+from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
+from sim.cluster.snapshots import Snapshot
 from sim.protocol.calm import Calm
 from sim.protocol.disk import GROUP
 from sim.scenarios.cluster_play import ClusterPlay
@@ -146,3 +147,32 @@ def test_views_that_go_on_changing_when_all_is_calm_are_a_violation(play):
     play.tell(story())
 
     assert "a healthy group goes from views" in blamed(play)
+
+
+def test_a_vote_of_who_was_replaced_is_a_violation(play):
+    group, old = play.group, play.backup()
+    group.succeed(old)
+    play.tell(play.until(lambda: old.is_retired, "nobody is replaced"))
+    group.witness.promises.said(old.process, ExitView(epoch=1, view=1))
+    assert not blamed(play)
+
+    group.witness.promises.said(old.process, ExitView(epoch=2, view=1))
+    assert "of which it is no member" in blamed(play)
+
+
+def test_a_copy_that_passes_for_its_member_is_a_violation(play):
+    copied = play.backup()
+    Snapshot(copied).restore()  # It has all that the others remember, so nothing stops it.
+    play.tell(play.sleep(0.5))
+
+    assert "passes for its member" in blamed(play)
+
+
+def test_two_first_tables_are_a_violation(play):
+    other = play.backup()
+    other.lose_disk()
+    members = tuple(replace(one, incarnation=one.name.encode() * 8) for one in other.members)
+    format_directory(SimDevice(other.disk), new_member(Founded(GROUP), members, 0), now_us=0)
+    play.group.witness.promises.look_at(other)
+
+    assert "founded with other members" in blamed(play)

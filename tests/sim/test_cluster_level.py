@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from itertools import count
 from random import Random
 
 import pytest
@@ -28,6 +29,14 @@ def test_seeds_of_whole_groups_are_clean_and_do_some_work():
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
     assert sum(outcome.counters["steps"] for outcome in outcomes) > 40 * len(outcomes)
     assert sum(outcome.counters["reigns"] for outcome in outcomes) > 2 * len(outcomes)
+
+
+def test_a_group_that_began_alone_ends_what_was_begun_then():
+    seeds = (cluster.Seed(seed, cluster.Options()) for seed in count())
+    outcome = next(seed for seed in seeds if seed.growth is not None).run()
+
+    assert outcome.verdict is Verdict.CLEAN
+    assert {"growth:by-log", "growth:by-store"} & set(outcome.marks)
 
 
 def test_a_seed_without_faults_counts_no_crash():

@@ -1,0 +1,6 @@
+DESCRIPTION = "A directory that was found to be a copy opens again (L-5)."
+MODULE = "fusee.io.member"
+FRAGMENT = "    if superblock.role is Role.BARRED:\n"
+INSTEAD = "    if superblock.role is Role.BLANK:\n"
+LEVEL = "cluster"
+SCENARIO = "copies_stay_barred"

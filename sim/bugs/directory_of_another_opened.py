@@ -1,0 +1,6 @@
+DESCRIPTION = "A replica is whoever its directory says, whatever its code calls it (L-1)."
+MODULE = "fusee.embed.membership"
+FRAGMENT = "    if own.name != cluster.me:\n"
+INSTEAD = "    if not own.name:\n"
+LEVEL = "cluster"
+SCENARIO = "directories_are_not_mixed_up"
