@@ -45,7 +45,7 @@ class WholeGroup:
         self._seed, self._events_max = seed, events_max
         self.machines: list[Machine] = self.witness.machines
         for slot, furnished in enumerate(settings):
-            self._add(slot, furnished)
+            self._add(slot, furnished).found()
         self.world = self.service.world = self.machines[0]
         self.network = Network(self.world.scheduler, stream(seed, "network"), delay_us, stall)
         for machine in self.machines:
@@ -74,6 +74,7 @@ class WholeGroup:
         """
         new = self._add(old.member_slot, replace(old.settings, garbage=0.0))  # One disk is bad.
         new.network, new.kept_batches, new.plan = self.network, old.kept_batches, old.plan
+        new.disks_lost = 1  # Blank is blank, to operators and checkers.
         old.has_successor = True
         new.begin()
         self.operator.move(old, new, off_s)

@@ -49,7 +49,7 @@ class Machine(World):
     def __init__(
         self, seed: int, slot: int, member_slot: int, witness: Witness, **options: Any
     ) -> None:
-        """A founder's `slot` is its `member_slot`. Later machines count on, and are blank."""
+        """A founder's `slot` is its `member_slot`. Later machines count on."""
         super().__init__(number(seed, f"machine {slot}"), watcher=witness, **options)
         self.slot = slot
         """Among the machines, and on the network."""
@@ -92,11 +92,11 @@ class Machine(World):
         """Whether its disk has ever lost a run store, or failed under one."""
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
-        if slot == member_slot:
-            new = new_member(Founded(GROUP), self.members, slot)
-            format_directory(SimDevice(self.disk), new, now_us=START_US)
-        else:
-            self.disks_lost = 1  # Operators and checkers see no difference.
+
+    def found(self) -> None:
+        """Make its blank directory that of one of the first members."""
+        new = new_member(Founded(GROUP), self.members, self.member_slot)
+        format_directory(SimDevice(self.disk), new, now_us=START_US)
 
     def _make_process(self, registry: Registry) -> Process:
         if self.is_alone:
