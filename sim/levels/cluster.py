@@ -173,7 +173,7 @@ class Seed:
         if away_s is not None:
             self.world.scheduler.after(round(away_s * 1e6), sick.leave)
         await self._storm("first", CALLS, FAULTS_S)
-        if away_s is not None:
+        if away_s is not None and not sick.is_retired:  # Else nobody has missed it.
             self.world.marks.hit("end:without-one")
             sick.begin()
             await self._storm("second", RETURN_CALLS, RETURN_S)
