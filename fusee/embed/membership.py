@@ -36,6 +36,7 @@ from fusee.node.node_thread import NodeThread
 from fusee.node.seat import Seat
 from fusee.sdk.logs import logger
 from fusee.store.stores import StoreFiles
+from fusee.vr.table import is_replaced
 from fusee.wire.hello import self_of
 
 if TYPE_CHECKING:
@@ -49,7 +50,9 @@ if TYPE_CHECKING:
     from fusee.io.surroundings import Surroundings
     from fusee.io.tls import Tls
     from fusee.io.wakeup import Wake
+    from fusee.log.device import Device
     from fusee.log.superblock import Superblock
+    from fusee.store.stores import Stores
     from fusee.vr.status import NodeStatus
     from fusee.wire.hello import Self
 
@@ -85,10 +88,11 @@ async def assemble_member(
         calibration = await beside(measure, "fusee-calibration", surroundings.run_aside, wake)
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
-        superblock = await await_group(device, cluster, surroundings, tls, opening)
+        stores = StoreFiles(path)
+        superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
         me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
-        store = ReplicaStore(StoreFiles(path), superblock, wake)
+        store = ReplicaStore(stores, superblock, wake)
         thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)
         await open_node(thread, store, me, cluster)
         assembly = take_seat(thread, space, clock, store, cluster.me)
@@ -109,7 +113,8 @@ async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: 
     """Let the node read its log, listen, and call the other members."""
     assert me.own is not None, "who is to have no slot is refused before"
     own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
-    addresses = {one.slot: split_address(one.address) for one in me.members if one.slot != me.slot}
+    others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
+    addresses = {one.slot: split_address(one.address) for one in others}
     store.on_ruined = thread.lack_store
     await thread.open(*(cluster.listen or own))
     thread.call(addresses)
@@ -232,7 +237,8 @@ class Space:
 
 
 async def await_group(
-    device: FileDevice,
+    device: Device,
+    stores: Stores,
     cluster: Cluster,
     surroundings: Surroundings,
     tls: Tls | None,
@@ -255,7 +261,7 @@ async def await_group(
             port,
             tls,
             on_waiting=waiting,
-            checkpoint=partial(founding_checkpoint, device),
+            checkpoint=partial(founding_checkpoint, device, stores),
         )
     finally:
         opening.is_blank = False
@@ -293,6 +299,13 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
         raise DirectoryRefused(
             f"this directory is replica {own.name} of its group, and the code says"
             f" Cluster({cluster.me!r}, ...): the directory or the name is another replica's"
+        )
+    if is_replaced(superblock):
+        LOGGER.warning(
+            "another replica has the place of %s since epoch %d. This one only hands on what the"
+            " group may lack, and takes no part: once the group has a primary, end it for good",
+            own.name,
+            superblock.epoch,
         )
     for member in superblock.members:
         said = cluster.replicas.get(member.name)

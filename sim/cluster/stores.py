@@ -66,3 +66,7 @@ class MortalStores(WatchedStores):
         super().crash(choose)
         for chunks in self._chunks:
             chunks.crash()
+
+    def _before(self, sql: str) -> None:
+        if not self._machine.is_alone:
+            super()._before(sql)

@@ -20,6 +20,8 @@ from fusee.testing.plan import POINTS, RandomPlan
 from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from sim.cluster.group import WholeGroup
+from sim.cluster.growth import GROWTH_MARKS, draw_growth
+from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
 from sim.cluster.noise import NOISE_MARKS, Noise
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
@@ -49,7 +51,7 @@ WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_cr
 MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
-    *HAPPENINGS, *NOISE_MARKS, *SUSPENSION_MARKS,
+    *HAPPENINGS, *NOISE_MARKS, *SUSPENSION_MARKS, *MISHAP_MARKS, *GROWTH_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", *STORE_MARKS,
     "store:given-up", "check:checkpoint",
@@ -108,15 +110,20 @@ class Callers:
             if isinstance(error, OutcomeUnknown | NoQuorum | Overloaded):
                 self.unknown[type(error).__name__] += 1
                 is_known = False
-                if is_peace:
+                if is_peace and not machine.is_retired:
                     self._ledger.blame(f"a call was given up, and nothing was wrong: {error!r}")
             else:
                 seen(process, value, error)
 
-        while not (serving := [machine for machine in self._machines if machine.is_serving]):
+        while not (serving := [one for one in self._machines if self._is_called(one)]):
             await self.sleep(POLL_S)
-        answer = await self._random.choice(serving).attempt(make, heard)
+        machine = self._random.choice(serving)
+        answer = await machine.attempt(make, heard)
         return answer if is_known else None
+
+    def _is_called(self, machine: Machine) -> bool:
+        """Until there is peace, clients do not know who has lost its place."""
+        return machine.is_serving and not (self.is_peace and machine.is_retired)
 
 
 class Seed:
@@ -143,6 +150,8 @@ class Seed:
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
+        self.mishaps = Mishaps(stream(seed, "mishaps"), options.without, group, weather.sick)
+        self.growth = draw_growth(stream(seed, "growth"), options.without, weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
 
@@ -169,21 +178,26 @@ class Seed:
         if away_s is not None:
             self.world.scheduler.after(round(away_s * 1e6), sick.leave)
         await self._storm("first", CALLS, FAULTS_S)
-        if away_s is not None:
+        if away_s is not None and not sick.is_retired:  # Else nobody has missed it.
             self.world.marks.hit("end:without-one")
             sick.begin()
             await self._storm("second", RETURN_CALLS, RETURN_S)
 
     async def _storm(self, name: str, calls: int, time_s: float) -> None:
         weather = self.weather
+        self.callers.is_peace = False
+        work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
+        if self.growth is not None:  # Such a seed has one storm.
+            await self.growth.live_alone()
         for machine in self.group.machines:
             random = stream(self.seed, f"{name} plan {machine.slot}")
             machine.plan = RandomPlan(random, weather.chances, weather.flush_fail, deaths_max=8)
-        self.callers.is_peace = False
-        work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
-        raging = asyncio.ensure_future(self.turmoil.rage())
+        mishaps = (self.mishaps.happen(kind, time_s) for kind in self.mishaps.kinds)
+        raging = [asyncio.ensure_future(one) for one in (self.turmoil.rage(), *mishaps)]
         await self.world.sleep(time_s)
-        raging.cancel()
+        for fault in raging:
+            if not fault.cancel():
+                fault.result()  # What it has raised would not be heard otherwise.
         self.turmoil.end()
         self.callers.is_peace = True
         self.world.trace.add(self.world.now_us, "peace")
