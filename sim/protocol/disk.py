@@ -204,7 +204,7 @@ class MemberDisk:
     def _rewrite(self, batch: Batch) -> None:
         if batch.op <= len(self.frames):
             frame = self.frames[batch.op - 1]
-            if frame.batch.hash == batch.hash:
+            if frame.batch.hash == batch.hash and frame.condition is not Condition.GONE:
                 frame.condition = Condition.WHOLE
 
     def land(self, duty: Duty, random: Random, may_be_garbage: bool) -> None:
