@@ -105,7 +105,7 @@ class NotInitialised(EngineError):
 
 
 class NoQuorum(EngineError):
-    """The group had no primary for as long as the call could wait; nothing was done."""
+    """No primary answered in time, or this replica was replaced; nothing was done."""
 
 
 class OutcomeUnknown(EngineError):

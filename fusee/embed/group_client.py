@@ -83,6 +83,7 @@ T = TypeVar("T")
 CALL_S = 30.0
 """How long a call looks for a primary that answers it."""
 _TOO_MANY = "too many calls are on their way to the primary; try again later"
+_REPLACED = "this replica was replaced: only the others reach a primary"
 _REPEAT = "repeat the call with the same id"
 
 
@@ -184,6 +185,8 @@ class GroupClient:
         may_have_begun = has_waited = False
         while until_s is None or self._loop.time() < until_s:
             self._check_usable()
+            if self._roles.is_replaced:  # CA-11
+                break
             changes = standby.changes
             limit = asyncio.timeout_at(until_s)
             try:
@@ -210,7 +213,7 @@ class GroupClient:
                 asked, here = again
             has_waited = True
             await standby.wait(changes, until_s)
-        raise _no_answer(identity if may_have_begun else "")
+        raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
 
     async def _once(
         self,
@@ -380,8 +383,8 @@ class GroupClient:
         return await self._ends.wait(workflow_id, ordinal, ask)
 
 
-def _no_answer(identity: str) -> EngineError:
+def _no_answer(identity: str, is_replaced: bool) -> EngineError:
+    text = _REPLACED if is_replaced else f"no primary has answered within {CALL_S:g} s"
     if identity:
-        text = f"no primary has answered within {CALL_S:g} s, and one may have done what was asked"
-        return OutcomeUnknown(f"{text}; {_REPEAT}", identity)
-    return NoQuorum(f"the group had no primary that answered for {CALL_S:g} s")
+        return OutcomeUnknown(f"{text}, and one may have done what was asked; {_REPEAT}", identity)
+    return NoQuorum(text)

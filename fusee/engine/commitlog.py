@@ -40,6 +40,8 @@ class Following(msgspec.Struct, frozen=True):
 
     view: View
     primary: int
+    is_replaced: bool = False
+    """Another one has the slot of this replica: no primary will ever answer it again."""
 
 
 class Stopped(msgspec.Struct, frozen=True):

@@ -48,6 +48,8 @@ class Roles:
         """It leads, and hands over the lead: nothing new begins (HO-1)."""
         self.primary: int | None = None
         """The slot of who leads, None while nobody knows, and where it is this process."""
+        self.is_replaced = False
+        """Another one has the slot of its replica."""
         self._core = core
         self._log = log
         self._fold = fold
@@ -90,7 +92,8 @@ class Roles:
             assert not self.leads, "one reign ends before the next begins"
             self._awaited, self.primary = role, None
             return
-        self._awaited, self.primary = None, role.primary
+        self._awaited, self.is_replaced = None, role.is_replaced
+        self.primary = None if role.is_replaced else role.primary
         if self.leads:
             self._lose()
 

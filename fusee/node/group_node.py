@@ -20,13 +20,13 @@ from msgspec.structs import replace
 
 from fusee.base.errors import EngineStopped
 from fusee.base.ids import OpNumber, Reign, Ticket
-from fusee.engine.commitlog import Following, Leading, Stopped
+from fusee.engine.commitlog import Leading, Stopped
 from fusee.log.member_scan import MemberBarred
 from fusee.node.decided import DecidedBatches
 from fusee.node.group_clock import look_at
 from fusee.node.lag import LagMeter
 from fusee.node.member_wishes import MemberWishes
-from fusee.node.news import News, Reached, first_news
+from fusee.node.news import News, Reached, first_news, following_of
 from fusee.node.passing import Passing
 from fusee.node.scrubbing import Scrubbing
 from fusee.node.sealing import Sealing
@@ -384,8 +384,8 @@ class GroupNode:
     def _take_role(self) -> Leading | None:
         """Lead only once everything that was inherited is committed (GN-1)."""
         state, news = self.replica.state, self._next
-        if news.following.view != state.view:
-            self._next = news = replace(news, following=Following(state.view, state.primary))
+        if news.following != (following := following_of(state)):
+            self._next = news = replace(news, following=following)
         if state.is_normal and news.begun_view != state.view:
             self._next = news = replace(news, begun_view=state.view)
         is_primary = state.is_normal and state.is_primary

@@ -57,13 +57,18 @@ class News(msgspec.Struct, frozen=True):
     stopped: Stopped | None = None
 
 
+def following_of(state: ReplicaState) -> Following:
+    """Return whom a replica follows while it does not lead."""
+    return Following(state.view, state.primary, not state.has_vote and state.was_member)
+
+
 def first_news(state: ReplicaState) -> News:
     """Return where a node stands that has read its log and heard nobody."""
     reached = Reached(Reign(0), Ticket(0), state.commit_op)
     return News(
         reached=reached,
         before=reached,
-        following=Following(state.view, state.primary),
+        following=following_of(state),
         leading=None,
         decided_op=state.commit_op,
         whole_op=OpNumber(state.whole_op),

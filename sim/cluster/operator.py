@@ -131,7 +131,7 @@ class Operator:
             await asyncio.sleep(off_s)
             old.marks.hit("retired:comes-back")
             old.begin()
-        while True:  # Nothing else ends the wait of who has called it.
+        while True:  # It may never hear that it was replaced: then nothing else ends a wait there.
             await asyncio.sleep(self._random.choice(RESTARTS_S))
             old.crash()
 
