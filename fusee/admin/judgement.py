@@ -44,9 +44,11 @@ if TYPE_CHECKING:
 class _Answers(msgspec.Struct, frozen=True):
     """The answers, sorted by what they are to the group that is looked at."""
 
+    epoch: int
     members: tuple[Member, ...]
+    """The latest table that anybody knows, if only one whom it has replaced."""
     newest: Heard
-    """Its table is the latest."""
+    """The member that has come furthest."""
     by_slot: dict[int, Heard]
     """Members that answered."""
     others: tuple[Asked, ...]
@@ -102,7 +104,7 @@ def judge(
         group_id=newest.group_id,
         state=_state(leader, reasons),
         reasons=tuple(reasons),
-        epoch=newest.epoch,
+        epoch=answers.epoch,
         quorum=answers.quorum,
         answering=len(answers.by_slot),
         spare=max(0, sum(one.keeps_up for one in replicas) - answers.quorum),
@@ -137,8 +139,8 @@ def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
     if not ours:
         return None
     # Who is no member of the newest table cannot speak for the group.
-    table = max(ours, key=lambda one: one.standing.epoch).standing.members
-    slots = {member.incarnation: member.slot for member in table}
+    latest = max((one.standing for one in ours), key=lambda standing: standing.epoch)
+    slots = {member.incarnation: member.slot for member in latest.members}
     members = [one for one in ours if one.standing.incarnation in slots]
     if not members:
         return None
@@ -146,7 +148,7 @@ def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
     by_slot = {slots[one.standing.incarnation]: one for one in members}
     newest = max(by_slot.values(), key=lambda one: (one.standing.epoch, one.standing.view))
     others = tuple(one for one in asked if one not in members)
-    return _Answers(table, newest, by_slot, others)
+    return _Answers(latest.epoch, latest.members, newest, by_slot, others)
 
 
 def _is_normal_in(standing: Standing, view: int) -> bool:
@@ -159,6 +161,7 @@ def _claims(answers: _Answers) -> list[Heard]:
         one
         for one in answers.by_slot.values()
         if one.standing.is_leading
+        and one.standing.epoch == answers.epoch
         and _is_normal_in(one.standing, one.standing.view)
         and answers.normal_in(one.standing.view) >= answers.quorum
     ]

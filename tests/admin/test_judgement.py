@@ -61,6 +61,14 @@ def test_who_learns_to_replace_a_member_is_not_yet_one():
     assert (view.replicas[0].status, view.answering) == ("learner", 2)
 
 
+def test_a_table_that_only_the_replaced_know_comes_with_its_epoch_and_without_a_primary():
+    members = (*table()[:2], table(life=1)[2])
+    replaced = standing(2, status=Status.BARRED, epoch=2, members=members)
+    view = look(heard(standing(0)), heard(standing(1)), heard(replaced))
+    assert (view.epoch, view.replicas[2].incarnation) == (2, members[2].incarnation)
+    assert view.primary is None
+
+
 def test_without_a_quorum_nobody_leads_and_the_last_primary_is_of_the_past():
     alone = standing(
         2,
