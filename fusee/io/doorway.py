@@ -73,7 +73,13 @@ class Doorway:
     async def close(self) -> None:
         """Listen no more, and hang up on who is not in yet. Idempotent."""
         if self._server is not None:
-            self._server.close()
+            # asyncio leaves open, and unheard, whom it has accepted in the turn before a close.
+            for listener in self._server.sockets or ():
+                asyncio.get_running_loop().remove_reader(listener.fileno())
+            try:
+                await asyncio.sleep(0)
+            finally:
+                self._server.close()
             for _ in range(_TURNS_TO_COME_IN):
                 await asyncio.sleep(0)
         tasks = [*self._accepting, *self._coming]

@@ -59,6 +59,10 @@ class ThreadLoop(HostLoop):
         """Listen as this machine."""
         return self._network.listen(host, self, factory)
 
+    def remove_reader(self, fd: object) -> bool:  # type: ignore[override]
+        """A listener is no reader here, as on uvloop."""
+        return False
+
     async def create_connection(  # type: ignore[override]
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
     ) -> tuple[End, Any]:

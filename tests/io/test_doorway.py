@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import socket
+from contextlib import suppress
 
 import pytest
+
+from fusee.io.doorway import Doorway
+from tests.support.aio import in_loop
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="no fork here")
@@ -54,3 +59,27 @@ def test_a_child_that_outlives_a_replica_keeps_neither_its_port_nor_its_connecti
                 socket.create_server(("127.0.0.1", port)).close()
             finally:
                 os.kill(child, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("turns", range(5))
+@in_loop
+async def test_who_comes_while_the_door_closes_is_let_in_or_hung_up_on(turns: int):
+    let_in: list[asyncio.BaseTransport] = []
+
+    class Guest(asyncio.Protocol):
+        def connection_made(self, transport: asyncio.BaseTransport) -> None:
+            let_in.append(transport)
+
+    door = Doorway(Guest, pytest.fail, None, 1.0)
+    port = await door.open("127.0.0.1", 0)
+    with socket.create_connection(("127.0.0.1", port), timeout=1) as caller:
+        for _ in range(turns):
+            await asyncio.sleep(0)
+
+        await door.close()
+
+        for transport in let_in:
+            transport.close()
+        await asyncio.sleep(0)
+        with suppress(ConnectionResetError):
+            assert caller.recv(1) == b""
