@@ -183,10 +183,7 @@ class GroupClient:
         standby = self._results if wait_s is None else self._calls
         standby.check_room()
         may_have_begun = has_waited = False
-        while until_s is None or self._loop.time() < until_s:
-            self._check_usable()
-            if self._roles.is_replaced:  # CA-11
-                break
+        while self._may_try(until_s):
             changes = standby.changes
             limit = asyncio.timeout_at(until_s)
             try:
@@ -214,6 +211,13 @@ class GroupClient:
             has_waited = True
             await standby.wait(changes, until_s)
         raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
+
+    def _may_try(self, until_s: float | None) -> bool:
+        """Whether there is time left, and a primary to be hoped for (CA-11)."""
+        if until_s is not None and self._loop.time() >= until_s:
+            return False
+        self._check_usable()
+        return not self._roles.is_replaced
 
     async def _once(
         self,

@@ -1,6 +1,6 @@
 DESCRIPTION = "Calls at a replica that was replaced go on looking for a primary (CA-11)."
 MODULE = "fusee.embed.group_client"
-FRAGMENT = "            if self._roles.is_replaced:  # CA-11\n"
-INSTEAD = "            if False:\n"
+FRAGMENT = "        return not self._roles.is_replaced\n"
+INSTEAD = "        return True\n"
 LEVEL = "cluster"
 SCENARIO = "the_replaced_let_nobody_wait"
