@@ -20,7 +20,7 @@ from fusee.base.ids import Epoch
 from fusee.log.batch import BatchKind
 from fusee.vr import learning, normal, remembering, view_change
 from fusee.vr.asking import may_ask
-from fusee.vr.messages import EpochBegun, GetView
+from fusee.vr.messages import EpochBegun, GetView, Prepare
 from fusee.vr.promises import may_speak
 from fusee.vr.quorum import quorum_size
 from fusee.vr.table import Table, section_of
@@ -103,5 +103,6 @@ def on_other_epoch(
     elif isinstance(message, EpochBegun):
         table = Table(message.epoch, message.members, message.start)
         _begin(state, table, max(message.view, state.view + 1), now_ns, ready)
-    elif may_ask(state, now_ns):
+    elif not isinstance(message, Prepare) or may_ask(state, now_ns):
+        # Who still fetches a log of its own epoch uses up every turn to ask.
         ready.messages.append((slot, GetView(epoch=state.epoch, view=state.view)))

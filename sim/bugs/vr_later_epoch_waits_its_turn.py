@@ -1,0 +1,6 @@
+DESCRIPTION = "Who asks for batches all the time never comes to ask for a later table (M-5)."
+MODULE = "fusee.vr.epochs"
+FRAGMENT = "not isinstance(message, Prepare) or may_ask(state, now_ns)"
+INSTEAD = "may_ask(state, now_ns)"
+LEVEL = "cluster"
+SCENARIO = "a_learner_follows_into_the_next_epoch"
