@@ -34,13 +34,12 @@ LOOK_S: Final = 0.005
 
 
 def draw_growth(
-    random: Random, without: frozenset[str], weather: Weather, group: WholeGroup
+    random: Random, without: frozenset[str], oftener: float, weather: Weather, group: WholeGroup
 ) -> Growth | None:
     """Let a seed begin alone, or not. The only copy is on a sound disk, and a founder needs all."""
     is_possible = weather.sick != 0 and weather.away_s is None and GROWTH not in without
-    return (
-        Growth(group, random.choice(ALONE_S)) if is_possible and random.random() < SHARE else None
-    )
+    is_drawn = is_possible and random.random() < SHARE * oftener
+    return Growth(group, random.choice(ALONE_S)) if is_drawn else None
 
 
 class Growth(Watcher):

@@ -35,9 +35,9 @@ class Mishaps:
     """Each kind comes once in a storm, if it finds its occasion."""
 
     def __init__(
-        self, random: Random, without: frozenset[str], group: WholeGroup, sick: int
+        self, random: Random, without: frozenset[str], oftener: float, group: WholeGroup, sick: int
     ) -> None:
-        drawn = [kind for kind, share in MISHAPS.items() if random.random() < share]
+        drawn = [kind for kind, share in MISHAPS.items() if random.random() < share * oftener]
         self.kinds = [kind for kind in drawn if kind not in without]
         self._random = random
         self._group = group

@@ -43,9 +43,11 @@ if TYPE_CHECKING:
     from sim.cluster.machine import Machine
     from sim.cluster.service import GroupLedger
 
-__all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
+__all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_seed"]
 
 NAME: Final = "cluster"
+WORKLOADS: Final = {"programs": 1.0, "operators": 5.0}
+"""With how much more often people change the group, or its directories."""
 MEMBERS: Final = 3
 WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_crashes": 2}
 MARKS: Final = (
@@ -80,6 +82,7 @@ class Options:
     without: frozenset[str] = frozenset()
     events_max: int = EVENTS_MAX
     clients_max: int = 4
+    workload: str = "programs"
 
 
 class Callers:
@@ -150,8 +153,9 @@ class Seed:
         for machine in group.machines:
             machine.kept_batches = weather.kept_batches
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
-        self.mishaps = Mishaps(stream(seed, "mishaps"), options.without, group, weather.sick)
-        self.growth = draw_growth(stream(seed, "growth"), options.without, weather, group)
+        without, oftener = options.without, WORKLOADS[options.workload]
+        self.mishaps = Mishaps(stream(seed, "mishaps"), without, oftener, group, weather.sick)
+        self.growth = draw_growth(stream(seed, "growth"), without, oftener, weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
 
