@@ -56,6 +56,8 @@ class Roles:
         self._dues = fold.dues
         self._awaited: Leading | None = None
         """A reign that begins once everything before it is folded."""
+        self._taken_op: int | None = None
+        """Where the last store stood that came from another replica."""
         core.draining = True
         core.gate.end_reign()
 
@@ -126,7 +128,7 @@ class Roles:
         assert not self.leads, "who leads has no need of it"
         self._core.table.begin_anew(index)
         self._core.returning = Returning(self._core)
-        self._fold.op = index.applied_op
+        self._fold.op = self._taken_op = index.applied_op
         self._dues.begin(())
 
     # ------------------------------------------------------------ the two changes
@@ -134,6 +136,8 @@ class Roles:
     def _check_store(self, reign: Leading) -> None:
         """Raise where the store ends with a batch that the group has given up since (V-14)."""
         op, index = self._fold.op, self._core.table.index
+        if op == self._taken_op:
+            return  # It is decided, and may be a mark of this very reign.
         if op < reign.start_op:
             if op != index.applied_op or index.applied_hash == NO_HASH:
                 return

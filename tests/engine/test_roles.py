@@ -223,6 +223,21 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     database.close()
 
 
+def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign():
+    log, group, place = RunLog(), Group(), MemoryPlace()
+    database = open_database(place, GROUP_ID, base_op=0)
+    database.apply([log.mark()])
+    seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, Dues())
+    roles = Roles(core_of(seat, fold.table), seat, fold)  # type: ignore[arg-type]
+    roles.change(Leading(Reign(1), OpNumber(1)))
+
+    roles.begin_anew(Stored(database, place).index)
+    roles.look()
+
+    assert roles.leads
+    database.close()
+
+
 def test_due_times_are_read_again_after_a_deposition():
     recovery = Recovery(SHARD_COUNT, Dues())
     run = recovery.table.add("a", Started("w", "1", b"", bytes(16), 1))
