@@ -31,7 +31,7 @@ from fusee.node.passing import Passing
 from fusee.node.scrubbing import Scrubbing
 from fusee.node.sealing import Sealing
 from fusee.node.watched import Watched
-from fusee.vr.reads import quorum_ns
+from fusee.vr.reads import is_followed, quorum_ns
 from fusee.vr.ready import Ready
 from fusee.vr.replica import Replica
 from fusee.vr.status import Cause
@@ -382,13 +382,13 @@ class GroupNode:
         self._next = news
 
     def _take_role(self) -> Leading | None:
-        """Lead only once everything that was inherited is committed (GN-1)."""
+        """Lead only once a quorum follows, and all that was inherited is committed (GN-1)."""
         state, news = self.replica.state, self._next
         if news.following != (following := following_of(state)):
             self._next = news = replace(news, following=following)
         if state.is_normal and news.begun_view != state.view:
             self._next = news = replace(news, begun_view=state.view)
-        is_primary = state.is_normal and state.is_primary
+        is_primary = state.is_normal and state.is_primary and is_followed(state)
         if not is_primary or state.commit_op < state.barrier_op:
             return None
         assert state.head_op == state.barrier_op, "nobody orders before the engine leads"

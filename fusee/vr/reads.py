@@ -57,6 +57,12 @@ def quorum_ns(state: ReplicaState) -> int:
     return heard[-(state.quorum - 1)]
 
 
+def is_followed(state: ReplicaState) -> bool:
+    """Whether a quorum has answered in this view. Before that `quorum_ns` is only a hope: the
+    reports that made this member the primary may be of any age."""
+    return len(state.heard_ns) + 1 >= state.quorum
+
+
 def confirm(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Confirm what a quorum has followed since it was asked, and is decided; then ask on."""
     if not state.reads:

@@ -1,0 +1,6 @@
+DESCRIPTION = "Who inherits nothing undecided leads before anybody has answered (GN-1, GN-4)."
+MODULE = "fusee.node.group_node"
+FRAGMENT = " and is_followed(state)\n"
+INSTEAD = "\n"
+LEVEL = "cluster"
+SCENARIO = "a_late_primary_does_not_act"
