@@ -176,9 +176,9 @@ def test_who_follows_hears_of_a_new_primary_and_again_when_that_can_be_asked(gro
     group.times.run(20)
     target, third = (group.desks[(old.slot + step) % 3] for step in (1, 2))
     old.node.hand_over(target.slot)
-    while isinstance(old.seat.role, Leading) or not isinstance(target.seat.role, Leading):
+    role = Following(old.seat.reign + 1, target.slot)
+    while role not in third.told:
         group.times.run(0.05)
-    role = Following(target.seat.reign, target.slot)
     assert third.told.count(role) == 1
     group.times.run(5)
 
