@@ -74,6 +74,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
     purpose: Purpose
     version: Text
     """The caller's release, for people."""
+    wants_incarnation: Identity | None = None
+    """Whose directory it takes that to be: a new one may have the address of the old one."""
 
 
 class Welcome(msgspec.Struct, frozen=True, array_like=True, tag="welcome"):
@@ -169,6 +171,7 @@ def certificate_name(cluster: str, replica: str) -> str:
 
 def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
     """Return what a replica says first when it calls another one."""
+    wanted = _member(me, wants)
     return Hello(
         PEER_FORMAT,
         me.group_id,
@@ -178,6 +181,7 @@ def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
         wants % GUESTS_FROM,
         purpose,
         me.version,
+        wanted.incarnation if wanted is not None else None,
     )
 
 
@@ -202,6 +206,13 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
     refused = _refused_member(me, number, hello, hello.purpose, names)
     if refused is not None:
         return refused
+    if hello.wants_incarnation not in (None, me.incarnation) and me.epoch <= hello.epoch:
+        # The caller would hang up, but only after this had taken the place of a good connection.
+        return Refused(
+            Refusal.OTHER_INCARNATION,
+            f"{_label(me, me.slot)} is another directory than the one that is called. That is as it"
+            " should be while `fusee cluster replace` is under way; else run that",
+        )
     return Welcome(PEER_FORMAT, me.group_id, me.slot, me.incarnation, me.epoch, me.version)
 
 

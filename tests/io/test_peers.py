@@ -356,3 +356,15 @@ async def test_a_learner_asks_for_no_line_until_it_is_a_member():
         a.peers.meet(Table(2, members(a=1)), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == set(Purpose)
         a.peers.call({})
+
+
+@in_loop
+async def test_calls_for_a_lost_member_leave_alone_who_learns_at_its_address():
+    async with group(replica("a"), replica("c", life=1)) as ((a, c), ports):
+        there = f"127.0.0.1:{ports[2]}"
+        lost = msgspec.structs.replace(members()[2], address=there)
+        guest = msgspec.structs.replace(members(c=1)[2], slot=GUESTS_FROM + 2, address=there)
+        a.peers.meet(Table(1, (*members()[:2], lost)), (guest,))
+        await until(lambda: a.peers.refused[Refusal.OTHER_INCARNATION] > 3 and bool(a.came))
+
+        assert (a.came, a.went, c.came, c.went) == ([GUESTS_FROM + 2], [], [0], [])
