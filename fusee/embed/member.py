@@ -67,8 +67,13 @@ class Member:
 
     def change_role(self, role: Leading | Following) -> None:
         """The replica follows or leads. Called in order with the commits."""
-        has_led = self.roles.leads
+        has_led, was_replaced = self.roles.leads, self.roles.is_replaced
         self.roles.change(role)
+        if self.roles.is_replaced and not was_replaced:
+            LOGGER.warning(
+                "this replica was replaced: its calls fail, and the others will refuse it. Once"
+                " the group has a primary, end it for good"
+            )
         if has_led:
             self._here.lose(self._not_primary())
         self.client.role_changed()

@@ -23,6 +23,8 @@ def play(play: ClusterPlay) -> None:
         play.expect(
             isinstance(error, NoQuorum) and "was replaced" in str(error), "the wait goes on"
         )
+        told = [line for line in group.world.log if "end it for good" in line]
+        play.expect(len(told) == 1, f"its log says {len(told)} times that it was replaced")
         await play.result(new, "a")
 
     play.tell(story())
