@@ -307,7 +307,7 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
             own.name,
             superblock.epoch,
         )
-    for member in superblock.members:
+    for member in (own if one.slot == own.slot else one for one in superblock.members):
         said = cluster.replicas.get(member.name)
         if said is not None and split_address(said) != split_address(member.address):
             LOGGER.warning(
