@@ -22,6 +22,7 @@ from fusee.vr import (
     leaving,
     mending,
     normal,
+    pacing,
     reads,
     remembering,
     staging,
@@ -247,6 +248,7 @@ class Replica:
         """Somebody can be spoken to, perhaps another process than before (RM-2)."""
         ready = Ready()
         if self.state.status not in _DEAF:
+            pacing.on_connected(self.state, slot)
             remembering.on_connected(self.state, slot, ready)
         return self._after(ready, now_ns)
 
@@ -357,6 +359,12 @@ class Replica:
         view_change.on_nothing_under_way(self.state, now_ns, ready)
         reads.confirm(self.state, now_ns, ready)
         self.state.check()
+        if ready.messages:
+            ready.messages[:] = [
+                (slot, message)
+                for slot, message in ready.messages
+                if pacing.may_send(self.state, slot, message, now_ns)
+            ]
         for _, message in ready.messages:
             is_question = isinstance(message, GetView)
             assert is_question or message.view <= self.state.saved_view, "G-1: not durable yet"

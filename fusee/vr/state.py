@@ -213,6 +213,9 @@ class ReplicaState(msgspec.Struct):
     may_ask_ns: int = 0
     """Nothing is asked of others before that."""
     asked_count: int = 0
+    answered: dict[int, dict[object, tuple[int, int]]] = {}
+    """The last large answers to each member: until when they may be on their way (H-6), and how
+    many times slower than usual that takes its link to be."""
     reads: list[Any] = []
     """`fusee.vr.reads.Read`s that wait for a quorum, the oldest first."""
     barrier_op: int = 0

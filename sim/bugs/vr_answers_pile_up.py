@@ -1,0 +1,6 @@
+DESCRIPTION = "Each question that is repeated is answered with another megabyte (H-6)."
+MODULE = "fusee.vr.pacing"
+FRAGMENT = "    if now_ns < until_ns:\n"
+INSTEAD = "    if False:\n"
+LEVEL = "cluster"
+SCENARIO = "large_answers_are_sent_once"
