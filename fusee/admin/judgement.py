@@ -192,7 +192,9 @@ def _strays(answers: _Answers) -> tuple[Stray, ...]:
     """Return who was asked and is no member's business; they do not count."""
     table = {member.address for member in answers.members}
     return tuple(
-        Stray(one.address, one.text if isinstance(one, Unheard) else _stranger(one.standing))
+        Stray(
+            one.address, one.text if isinstance(one, Unheard) else _stranger(one.standing, answers)
+        )
         for one in answers.others
         if one.address not in table and not _is_to_join(one, answers.newest.standing.group_id)
     )
@@ -202,10 +204,12 @@ def _is_to_join(one: Asked, group_id: bytes) -> bool:
     return isinstance(one, Heard) and is_to_join(one.standing, group_id)
 
 
-def _stranger(standing: Standing) -> str:
+def _stranger(standing: Standing, answers: _Answers) -> str:
     if not standing.members:
         return f"{standing.name} is blank: it belongs to no group"
-    return f"{standing.name} belongs to group {standing.group_id.hex()[:8]}, or was removed"
+    if standing.group_id != answers.newest.standing.group_id:
+        return f"{standing.name} belongs to group {standing.group_id.hex()[:8]}"
+    return f"this directory of {standing.name} was replaced: end it once the group has a primary"
 
 
 # ---------------------------------------------------------------- each member
@@ -266,7 +270,7 @@ def _silent(
     if fault:
         found = replace(found, trouble=SET_BACK, text=fault)
     elif isinstance(there, Heard):
-        found = replace(found, trouble="other_replica", text=_stranger(there.standing))
+        found = replace(found, trouble="other_replica", text=_stranger(there.standing, answers))
     elif there is not None:
         found = replace(found, trouble=there.trouble, text=there.text)
     else:

@@ -67,6 +67,7 @@ def test_a_table_that_only_the_replaced_know_comes_with_its_epoch_and_without_a_
     view = look(heard(standing(0)), heard(standing(1)), heard(replaced))
     assert (view.epoch, view.replicas[2].incarnation) == (2, members[2].incarnation)
     assert view.primary is None
+    assert "was replaced" in view.replicas[2].text
 
 
 def test_without_a_quorum_nobody_leads_and_the_last_primary_is_of_the_past():
