@@ -217,9 +217,10 @@ class GroupLog(QueuedLog):
             yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view)
             yield from self._begin_anew(duty, duty.checkpoint)
             return
-        commit = commit_frame(Note(duty.base, duty.head, duty.start), bracket.log_gen, duty.view)
+        note = Note(duty.base, duty.head, duty.start, content.log_gen)
+        commit = commit_frame(note, bracket.log_gen, duty.view)
         yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view, commit)
-        content.adopt()
+        content.adopt(bracket)
 
     def _begin_anew(self, duty: Install, checkpoint: Checkpoint) -> Steps:
         """Let the log begin at a checkpoint, in one write of the superblock (C-3, C-6).

@@ -40,6 +40,8 @@ class Assembly:
         """Whether a frame is missing that may have held the log's next batch."""
         self._may_miss_staged = False
         """The same of the bracket, or of its beginning."""
+        self._earlier: Bracket | None = None
+        """The damaged bracket before one whose beginning is missing: it may be in force."""
 
     def skip(self) -> None:
         """A frame is missing before the next one, and nobody has said which."""
@@ -112,12 +114,19 @@ class Assembly:
 
     # ------------------------------------------------------------ brackets
 
+    @property
+    def last_begun(self) -> Bracket | None:
+        """The last bracket of which it is known what it lies on, unless that is in force."""
+        bracket = self.content.bracket
+        return bracket if bracket is None or bracket.is_begun else self._earlier
+
     def _bracket(self, log_gen: int, base: BatchId) -> Bracket:
         """Return the bracket that a frame belongs to; its beginning may be damaged."""
         content = self.content
         if content.bracket is None or content.bracket.log_gen != log_gen:
             if not self._may_miss_staged:
                 raise Unclear("a batch of a bracket that never began")
+            self._earlier = self.last_begun
             content.bracket = Bracket(log_gen, base, 0, is_begun=False)
         return content.bracket
 
@@ -134,27 +143,36 @@ class Assembly:
             stretch.miss_first(note.base)
         self._reach(stretch, note.head)
         bracket.view, bracket.start = envelope.accept_view, note.start
-        is_whole = bracket.is_begun and not stretch.damaged
-        bracket.is_begun = True
-        if is_whole:
-            self._adopt()
+        if not bracket.is_begun:
+            # What INST_BEGIN would have said: on top of which log this one was laid down (S-19).
+            self.settle(note.log_gen, note.base)
+            if note.base.op > self.content.log.head.op:
+                self._reach(self.content.log, note.base)
+            bracket.is_begun = True
+        elif not stretch.damaged:
+            self._adopt(bracket)
 
     def settle(self, log_gen: int, head: BatchId) -> None:
         """Something was written on top of a log: it is in force, if its bracket is damaged too."""
         content = self.content
         if log_gen == content.log_gen:
             return
-        bracket = content.bracket
-        if bracket is None or bracket.log_gen + 1 != log_gen or not bracket.is_begun:
+        bracket = self.last_begun
+        if bracket is None or bracket.log_gen + 1 != log_gen:
             raise Unclear("the log that was in force here cannot be read")
-        if head.op >= bracket.stretch.head.op:
+        if bracket is content.bracket and head.op >= bracket.stretch.head.op:
             self._reach(bracket.stretch, head)
-        self._adopt()
+        self._adopt(bracket)
 
-    def _adopt(self) -> None:
-        """Let the bracket's log be in force; what the old one missed is behind its base."""
-        self.content.adopt()
-        self.may_miss_batch = self._may_miss_staged
+    def _adopt(self, bracket: Bracket) -> None:
+        """Let a bracket's log be in force; what the old one missed is behind its base."""
+        log = self.content.log
+        if not log.base.op <= bracket.stretch.base.op <= log.head.op:
+            raise Unclear("a bracket begins behind a batch that the log does not have")
+        if bracket is self.content.bracket:
+            self.may_miss_batch = self._may_miss_staged
+        self.content.adopt(bracket)
+        self._earlier = None
 
     def _reach(self, stretch: Stretch, before: BatchId) -> None:
         """Let a log go up to the batch that the next frame says came before it."""

@@ -38,7 +38,7 @@ class Note(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start: BatchId = BatchId()
     """Of INST_COMMIT: where the log of its view began, which the superblock will vouch for."""
     log_gen: int = 0
-    """Of INST_BEGIN: that of the log in force."""
+    """That of the log in force when the bracket began."""
 
 
 encode_note = msgspec.msgpack.Encoder().encode

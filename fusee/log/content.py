@@ -203,10 +203,8 @@ class LogContent:
         self.bracket = None
         return bracket.begins_at
 
-    def adopt(self) -> None:
-        """Let the bracket's log take the place of the old one (I-1), and bring its view (I-3)."""
-        bracket = self.bracket
-        assert bracket is not None
+    def adopt(self, bracket: Bracket) -> None:
+        """Let a bracket's log take the place of the old one (I-1), and bring its view (I-3)."""
         # A seal of the old log may begin a segment behind the bracket's first one.
         before = [base for base in self.starts if base.segment <= bracket.segment]
         shared = [base for base in before if base.op <= bracket.stretch.base.op]
@@ -214,4 +212,5 @@ class LogContent:
         self.log.replace_after(bracket.stretch)
         self.log_gen = bracket.log_gen + 1
         self.view, self.start = bracket.view, bracket.start
-        self.bracket = None
+        if bracket is self.bracket:
+            self.bracket = None

@@ -267,7 +267,7 @@ class MemberScan:
     def _take_promises(self) -> None:
         """Let log, log view and vouch be one pair (I-3)."""
         content, superblock = self.content, self.superblock
-        bracket = content.bracket
+        bracket = self._assembly.last_begun
         if bracket is not None and bracket.log_gen + 1 == superblock.log_gen:
             # Its end is damaged, but the superblock was told that it was durable.
             self._assembly.settle(superblock.log_gen, bracket.stretch.head)

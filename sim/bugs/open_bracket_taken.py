@@ -5,7 +5,7 @@ FRAGMENT = """\
 """
 INSTEAD = """\
         if content.bracket is not None:
-            content.adopt()
+            content.adopt(content.bracket)
             return
         if content.log_gen == superblock.log_gen:
 """

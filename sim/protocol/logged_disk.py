@@ -332,6 +332,13 @@ class LoggedDisk(MemberDisk):
         self.platters.garble(segment_name(place.segment), unit, self._random)
         self.frames[op - 1].condition = Condition.DAMAGED
 
+    def damage_note_before(self, op: int) -> None:
+        """Damage the INST_BEGIN before the first batch of a bracket: that costs no batch."""
+        place = self._log._content.log.place_of(op)
+        assert place is not None
+        unit = (place.offset - BLOCK_SIZE) // UNIT_SIZE
+        self.platters.garble(segment_name(place.segment), unit, self._random)
+
     def make_unreadable(self, op: int) -> None:
         """Let the block with which a batch begins that is not the last frame be unreadable."""
         place = self._log._content.log.place_of(op)

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import NamedTuple
-
 import pytest
 
-from fusee.log.frame import BadFrame, decode_envelope, frame_bytes
-from fusee.log.segment import DATA_START, segment_number
-from tests.support.members import MemberLog, chain, id_of, member_device
-from tests.support.ram_device import BLOCK_SIZE, UNIT_SIZE, RamDevice
+from fusee.log.segment import segment_number
+from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
+from tests.support.ram_device import UNIT_SIZE
 
 
 def eventful() -> MemberLog:
@@ -38,33 +34,6 @@ def eventful() -> MemberLog:
     log.write(2)
     assert fifth not in log.batches
     return log
-
-
-class At(NamedTuple):
-    file: str
-    offset: int
-    size_bytes: int
-    op: int
-
-
-def frames(device: RamDevice) -> Iterator[At]:
-    """Every frame that was written, in order."""
-    for file in device.files():
-        if segment_number(file) is None:
-            continue
-        offset = DATA_START
-        while offset < device.size(file):
-            try:
-                envelope = decode_envelope(device.read(file, offset, BLOCK_SIZE)[:504])
-            except BadFrame:
-                break
-            size_bytes = frame_bytes(envelope.body_bytes)
-            yield At(file, offset, size_bytes, envelope.op)
-            offset += size_bytes
-
-
-def garble(device: RamDevice, frame: At, unit: int) -> None:
-    device.garble(frame.file, frame.offset + unit * UNIT_SIZE)
 
 
 LOG = eventful()

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import format_directory
 from fusee.io.member import OpenedMember, open_member
 from fusee.log.batch import Batch
-from fusee.log.segment import SegmentSizes, segment_name
+from fusee.log.frame import BadFrame, decode_envelope, frame_bytes
+from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_number
 from fusee.log.superblock import BatchId, Member, Unknown
 from fusee.vr.messages import NOTHING, Place
 from fusee.vr.ready import Duty, Install, Rewrite, Save, Stage, Write
 from tests.support.logs import GROUP, SMALL, next_batch
-from tests.support.ram_device import RamDevice
+from tests.support.ram_device import BLOCK_SIZE, UNIT_SIZE, RamDevice
 from tests.support.submitters import InlineSubmitter
 
 MEMBERS = tuple(Member(i, f"m{i}", f"m{i}:7001", bytes([i + 1]) * 16) for i in range(3))
@@ -101,3 +103,32 @@ class MemberLog:
         """Every op of the tail: op, hash, whether it is whole."""
         tail = self.opened.tail
         return [(e.op, e.hash, e.place is Place.DURABLE) for e in tail.after(tail.base.op)]
+
+
+class At(NamedTuple):
+    file: str
+    offset: int
+    size_bytes: int
+    op: int
+    kind: int
+    log_gen: int
+
+
+def frames(device: RamDevice) -> Iterator[At]:
+    """Every frame that was written, in order."""
+    for file in device.files():
+        if segment_number(file) is None:
+            continue
+        offset = DATA_START
+        while offset < device.size(file):
+            try:
+                envelope = decode_envelope(device.read(file, offset, BLOCK_SIZE)[:504])
+            except BadFrame:
+                break
+            size_bytes = frame_bytes(envelope.body_bytes)
+            yield At(file, offset, size_bytes, envelope.op, envelope.kind, envelope.log_gen)
+            offset += size_bytes
+
+
+def garble(device: RamDevice, frame: At, unit: int) -> None:
+    device.garble(frame.file, frame.offset + unit * UNIT_SIZE)

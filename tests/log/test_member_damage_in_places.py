@@ -1,0 +1,106 @@
+"""Damage in several frames of a member's log, whatever its history: the true log, or none."""
+
+from __future__ import annotations
+
+from itertools import combinations, pairwise
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from fusee.io.member import MemberBarred
+from fusee.log.frame import FrameKind
+from fusee.log.superblock import BatchId
+from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
+
+ENVELOPE, BODY = 0, 2
+"""Units of a frame."""
+
+events = st.tuples(
+    st.sampled_from(["write", "seal", "install", "install in pieces", "abandon", "mend"]),
+    st.integers(0, 3),
+    st.integers(0, 2),
+)
+"""What happens, how many batches a bracket drops, and how many batches come."""
+
+
+def mended(log: MemberLog, op: int) -> MemberLog:
+    """Let a batch rot, if there is one, and be written again by the next process."""
+    for batch in log.batches[op - 1 : op]:
+        log.rot(op)
+        log = MemberLog(log.device)
+        log.rewrite(batch)
+    return log
+
+
+def lived(history: list[tuple[str, int, int]]) -> MemberLog:
+    """A log with this history, and a last batch behind it."""
+    log = MemberLog(member_device())
+    for view, (event, dropped, count) in enumerate(history, 1):
+        kept = log.batches[: max(0, log.log.head.op - dropped)]
+        base = id_of(kept[-1]) if kept else BatchId()
+        new = chain(base, count, mark=view)
+        if event == "write":
+            log.write(count)
+        elif event == "seal":
+            log.seal()
+        elif event == "mend":
+            log = mended(log, max(1, len(kept)))
+        else:
+            was = log.log.superblock
+            log.promise(view, was.log_view, was.vouch)
+            staged = None
+            if new and event != "install":
+                log.stage(base, base, new)
+                log.seal()
+                staged, new = id_of(new[-1]), []
+            if event != "abandon":
+                log.promise(view, view, log.install(view, base, new, staged))
+    log.write()
+    return log
+
+
+def read_back(log: MemberLog, damage: dict[int, int]) -> list[BatchId] | None:
+    """Which batches an opening finds with a unit of these frames garbled; None if it refuses."""
+    device = log.device.copy()
+    found = list(frames(device))
+    for number, unit in damage.items():
+        garble(device, found[number], unit)
+    try:
+        return [BatchId(op, digest) for op, digest, _ in MemberLog(device).held]
+    except MemberBarred:
+        return None
+
+
+def may_bar(log: MemberLog, damage: dict[int, int]) -> bool:
+    """Whether two frames in a row have lost their envelopes, or both ends of a bracket."""
+    lost = sorted(number for number, unit in damage.items() if unit == ENVELOPE)
+    found = list(frames(log.device))
+    begun = {found[n].log_gen + 1 for n in lost if found[n].kind == FrameKind.INST_BEGIN}
+    ended = {found[n].log_gen for n in lost if found[n].kind == FrameKind.INST_COMMIT}
+    return bool(begun & ended) or any(second == first + 1 for first, second in pairwise(lost))
+
+
+def check(log: MemberLog, damage: dict[int, int]) -> None:
+    found = read_back(log, damage)
+    if found is None:
+        assert may_bar(log, damage), damage
+    else:
+        assert found == [id_of(batch) for batch in log.batches], damage
+
+
+@given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
+def test_damage_makes_no_other_log_and_bars_only_where_nothing_tells_what_was_lost(history, random):
+    log = lived([("write", 0, 2), *history])
+    count = len(list(frames(log.device))) - 1
+    for places in [2, 3, 4] * 10:
+        units = random.choices([ENVELOPE, ENVELOPE, BODY], k=places)
+        check(log, {random.randrange(count): unit for unit in units})
+
+
+@pytest.mark.parametrize("dropped", [0, 2])
+@pytest.mark.parametrize("second", ["install", "install in pieces", "abandon"])
+def test_a_bracket_on_top_of_a_bracket_is_read_with_any_two_frames_lost(dropped, second):
+    log = lived([("write", 0, 2), ("install", dropped, 2), (second, 0, 2)])
+    for pair in combinations(range(len(list(frames(log.device))) - 1), 2):
+        check(log, dict.fromkeys(pair, ENVELOPE))
