@@ -36,7 +36,7 @@ def next_boot(
     if unknown is not None and end.op >= unknown.last_op:
         unknown = None
     if not end.is_certain:
-        last_op = 0 if unknown is None else unknown.last_op
+        last_op = max(end.doubt_op, 0 if unknown is None else unknown.last_op)
         op = end.op + 1
         unknown = Unknown(op, superblock.log_view, last_op if last_op > op else 0)
     segment_max = superblock.segment_max

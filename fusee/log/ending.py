@@ -64,6 +64,8 @@ class LogEnd(msgspec.Struct, frozen=True):
     identity: BatchId | None = None
     """Of the damaged batch, where its header could still be read."""
     witness: Place | None = None
+    doubt_op: int = 0
+    """Of a member whose end is not certain: the last batch that it can have had (S-20)."""
 
     @property
     def is_certain(self) -> bool:

@@ -22,6 +22,7 @@ from fusee.log.bracket import begins_write
 from fusee.log.chain import Chain, frame_at
 from fusee.log.content import FramePlace, Stretch
 from fusee.log.damage import DISOWNED, find_cause, later_envelopes
+from fusee.log.doubt import last_op_hidden
 from fusee.log.ending import EndClass, LogEnd, Place
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
 from fusee.log.scan import load_headers
@@ -62,6 +63,8 @@ class MemberScan:
         self._chain = Chain(superblock.base, superblock)
         self._seq_max = 0
         self._assembly = Assembly(superblock.base)
+        self._known_to = self._index, self._offset, self._chain.local_seq
+        """Segment, offset and local_seq up to which no batch of the log can be missing."""
         self.is_sealed = True
         """Whether the last frame is a witness of all before it."""
 
@@ -157,6 +160,8 @@ class MemberScan:
             enter_segment(content, place.segment, after, kind, batch, envelope.log_gen, begun)
         self._chain.accept(envelope, None)
         self._offset += size_bytes
+        if is_clear:
+            self._known_to = self._index, self._offset, envelope.local_seq
         self.is_sealed = envelope.kind == FrameKind.SEAL
 
     def _go_to(self, index: int, offset: int) -> None:
@@ -224,6 +229,7 @@ class MemberScan:
             raise Unclear(f"which batch op {unnamed[0]} was cannot be told")
         found = self.headers[index]
         is_certain = finding.has_older_unit and not self._assembly.may_miss_batch
+        doubt_op = 0 if is_certain else self._last_op_hidden()
         if not finding.has_older_unit:
             self._go_to(index, offset)  # What is in doubt is written over first.
         if content.log.head.op < checkpoint.op and not is_certain:
@@ -245,9 +251,15 @@ class MemberScan:
             end_class=EndClass.TORN if is_certain else EndClass.UNKNOWN,
             case=finding.case,
             reason=finding.reason,
+            doubt_op=doubt_op,
         )
         self._check_vouch(end)
         return end
+
+    def _last_op_hidden(self) -> int:
+        index, offset, local_seq = self._known_to
+        head_op = self.content.log.head.op
+        return last_op_hidden(self._read, self.headers[index:], offset, local_seq, head_op)
 
     def _begin_behind(self, checkpoint: BatchId) -> None:
         """Let the log begin where it ends: what cannot be read is in the checkpoint."""

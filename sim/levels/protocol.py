@@ -35,6 +35,7 @@ _ALONE_SHARE: Final = 0.2
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5}
 MARKS: Final = (
     "beyond:damaged",
+    "beyond:long-end",
     "beyond:lost",
     "beyond:undecided",
     "crash:again",

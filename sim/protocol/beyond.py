@@ -52,8 +52,12 @@ class Beyond:
 
     def _damage(self, disk: MemberDisk, op: int) -> None:
         # The modelled disk has room for one doubt.
-        if op == len(disk.frames) and disk.unknown is None and self._random.random() < 0.5:
-            disk.rot_end()
+        count = len(disk.frames) - op + 1
+        is_end = count == 1 or op > max(disk.store.applied.op, disk.checkpoint.op)
+        if is_end and disk.unknown is None and self._random.random() < 0.5:
+            disk.rot_end(count)
+            if count > 1:
+                self._world.marks.hit("beyond:long-end")
         else:
             disk.rot(op)
         self._world.counters["fault:beyond"] += 1

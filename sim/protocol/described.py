@@ -47,9 +47,9 @@ def _described(
     checkpoint: Checkpoint,
     batches: list[tuple[bytes, bool]],
 ) -> str:
-    doubt = (
-        "" if unknown is None else f", in doubt about op {unknown.op} of view {unknown.log_view}"
-    )
+    doubt = ""
+    if unknown is not None:
+        doubt = f", in doubt about ops {unknown.op} to {unknown.last_op} of view {unknown.log_view}"
     log = " ".join(known.hex()[:6] + "!" * (not is_whole) for known, is_whole in batches)
     begun = f"{vouch.op}:{vouch.hash.hex()[:6]}"
     stored = f"{checkpoint.op}:{checkpoint.hash.hex()[:6]}"

@@ -233,14 +233,20 @@ class MemberDisk:
             (self.log_view, self.vouch), self.unknown = self.bracket, None
         last = len(self.frames)
         if last and self.frames[-1].condition is Condition.UNREADABLE:
-            self.frames.pop()
-            self.unknown = Unknown(last, self.log_view)
+            while self.frames and self.frames[-1].condition is Condition.UNREADABLE:
+                self.frames.pop()
+            self.doubt(len(self.frames) + 1, last)
             if last == self.checkpoint.op:
                 # The superblock knows which batch that was: the log begins behind it.
                 self._begin_at(self.checkpoint)
-                self.unknown = Unknown(last + 1, self.log_view)
+                self.doubt(last + 1, last + 1)
         elif self.unknown is not None and last >= self.unknown.last_op:
             self.unknown = None
+
+    def doubt(self, op: int, last_op: int) -> None:
+        """Be in doubt about some ops, and about later ones that were in doubt before (S-20)."""
+        last_op = max(last_op, self._doubt_op)
+        self.unknown = Unknown(op, self.log_view, last_op if last_op > op else 0)
 
     def rot(self, op: int) -> None:
         """Let the body of a batch be unreadable, its identity known."""
@@ -259,9 +265,10 @@ class MemberDisk:
                 return op, self.id_at(op)
         return 0, None
 
-    def rot_end(self) -> None:
-        """Let nothing of the last frame be readable."""
-        self.frames[-1].condition = Condition.UNREADABLE
+    def rot_end(self, count: int = 1) -> None:
+        """Let nothing of the last frames be readable."""
+        for frame in self.frames[-count:]:
+            frame.condition = Condition.UNREADABLE
 
     def tail(self) -> LogTail:
         """Return the log as a scan finds it. What a checkpoint covers is not missed."""

@@ -17,7 +17,7 @@ from fusee.io.log_files import format_directory, read_superblock
 from fusee.io.member import open_member
 from fusee.log.length import GO_AT_ONCE_MAX
 from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name, segment_number
-from fusee.log.superblock import BatchId, Unknown
+from fusee.log.superblock import BatchId
 from fusee.testing.device import PowerLost, SimDevice
 from fusee.testing.disk import Disk
 from fusee.vr.ready import Rewrite, Write
@@ -273,7 +273,7 @@ class LoggedDisk(MemberDisk):
         self._follow()
 
     def _agrees(self, booted: MemberDisk, found: str, litter: set[tuple[str, int]]) -> bool:
-        """Whether a modelled disk says the same as the log; `litter` may cost it one more doubt.
+        """Whether a modelled disk says the same as the log; `litter` may cost it a doubt a block.
 
         Where the log ends now there may be what a write left that was cut off long ago, or
         damage of a segment that was let go of, whose file is this one (S-9).
@@ -281,9 +281,11 @@ class LoggedDisk(MemberDisk):
         base_op, end = self._opened.superblock.base.op, self._opened.end.place
         # An opening that was cut off may have covered it already.
         places = {(end.file, end.offset), (end.file, end.offset - BLOCK_SIZE)}
-        if held_by(booted, base_op) != found and litter & places and booted.unknown is None:
-            booted.unknown = Unknown(len(booted.frames) + 1, booted.log_view)
-            self.littered_ops.add(booted.unknown.op)
+        doubt, op = self._opened.superblock.unknown, len(booted.frames) + 1
+        if held_by(booted, base_op) != found and litter & places and doubt is not None:
+            ops = range(op, min(doubt.last_op + 1, op + len(litter)))
+            self.littered_ops.update(one for one in ops if not booted.doubts(one))
+            booted.doubt(op, ops.stop - 1)
         return held_by(booted, base_op) == found
 
     @property
@@ -320,9 +322,13 @@ class LoggedDisk(MemberDisk):
         """Damage a batch so that its identity can still be told."""
         self._damage(op, is_known=True)
 
-    def rot_end(self) -> None:
-        """Damage the last batch, its header included."""
-        self._damage(len(self.frames), is_known=False)
+    def rot_end(self, count: int = 1) -> None:
+        """Damage the last batches, their headers included."""
+        last_op = len(self.frames)
+        self._damage(last_op, is_known=False)
+        for op in range(last_op - count + 1, last_op):
+            self.damage_header(op)
+            self.frames[op - 1].condition = Condition.UNREADABLE
 
     def damage_header(self, op: int) -> None:
         """Damage the first unit of a batch that is not the last frame."""

@@ -34,7 +34,7 @@ def mended(log: MemberLog, op: int) -> MemberLog:
 
 
 def lived(history: list[tuple[str, int, int]]) -> MemberLog:
-    """A log with this history, and a last batch behind it."""
+    """A log with this history."""
     log = MemberLog(member_device())
     for view, (event, dropped, count) in enumerate(history, 1):
         kept = log.batches[: max(0, log.log.head.op - dropped)]
@@ -56,20 +56,23 @@ def lived(history: list[tuple[str, int, int]]) -> MemberLog:
                 staged, new = id_of(new[-1]), []
             if event != "abandon":
                 log.promise(view, view, log.install(view, base, new, staged))
-    log.write()
     return log
 
 
-def read_back(log: MemberLog, damage: dict[int, int]) -> list[BatchId] | None:
-    """Which batches an opening finds with a unit of these frames garbled; None if it refuses."""
+def reopened(log: MemberLog, damage: dict[int, int]) -> MemberLog | None:
+    """Open a copy with a unit of these frames garbled; None if that bars the member."""
     device = log.device.copy()
     found = list(frames(device))
     for number, unit in damage.items():
         garble(device, found[number], unit)
     try:
-        return [BatchId(op, digest) for op, digest, _ in MemberLog(device).held]
+        return MemberLog(device)
     except MemberBarred:
         return None
+
+
+def names(log: MemberLog) -> list[BatchId]:
+    return [BatchId(op, digest) for op, digest, _ in log.held]
 
 
 def may_bar(log: MemberLog, damage: dict[int, int]) -> bool:
@@ -82,16 +85,16 @@ def may_bar(log: MemberLog, damage: dict[int, int]) -> bool:
 
 
 def check(log: MemberLog, damage: dict[int, int]) -> None:
-    found = read_back(log, damage)
-    if found is None:
+    opened = reopened(log, damage)
+    if opened is None:
         assert may_bar(log, damage), damage
     else:
-        assert found == [id_of(batch) for batch in log.batches], damage
+        assert names(opened) == [id_of(batch) for batch in log.batches], damage
 
 
 @given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
 def test_damage_makes_no_other_log_and_bars_only_where_nothing_tells_what_was_lost(history, random):
-    log = lived([("write", 0, 2), *history])
+    log = lived([("write", 0, 2), *history, ("write", 0, 1)])
     count = len(list(frames(log.device))) - 1
     for places in [2, 3, 4] * 10:
         units = random.choices([ENVELOPE, ENVELOPE, BODY], k=places)
@@ -101,6 +104,34 @@ def test_damage_makes_no_other_log_and_bars_only_where_nothing_tells_what_was_lo
 @pytest.mark.parametrize("dropped", [0, 2])
 @pytest.mark.parametrize("second", ["install", "install in pieces", "abandon"])
 def test_a_bracket_on_top_of_a_bracket_is_read_with_any_two_frames_lost(dropped, second):
-    log = lived([("write", 0, 2), ("install", dropped, 2), (second, 0, 2)])
+    log = lived([("write", 0, 2), ("install", dropped, 2), (second, 0, 2), ("write", 0, 1)])
     for pair in combinations(range(len(list(frames(log.device))) - 1), 2):
         check(log, dict.fromkeys(pair, ENVELOPE))
+
+
+@given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
+def test_what_damage_at_the_end_takes_is_in_doubt_and_stays_so(history, random):
+    log = lived([("write", 0, 2), *history])
+    whole, last = [id_of(batch) for batch in log.batches], range(len(list(frames(log.device))))[-5:]
+    for places in [1, 2, 3, 4] * 5:
+        damage = {random.choice(last): random.choice([ENVELOPE, BODY]) for _ in range(places)}
+        opened = reopened(log, damage)
+        for life in () if opened is None else (opened, opened.again()):
+            held, doubt = names(life), life.opened.superblock.unknown
+            assert held == whole[: len(held)], damage
+            assert held == whole or (doubt and doubt.last_op >= len(whole)), damage
+
+
+@pytest.mark.parametrize("size", [100, 9_000])
+@pytest.mark.parametrize("count", range(1, 9))
+def test_a_doubt_is_about_the_batches_that_lay_in_the_damage_and_no_more(count, size):
+    log = MemberLog(member_device())
+    log.write(8, size)
+    assert len({frame.file for frame in frames(log.device)}) > 1
+
+    opened = reopened(log, dict.fromkeys(range(8 - count, 8), ENVELOPE))
+
+    assert opened is not None
+    doubt = opened.opened.superblock.unknown
+    assert doubt is not None
+    assert (doubt.op, doubt.last_op) == (9 - count, 8)

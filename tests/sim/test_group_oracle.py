@@ -62,6 +62,7 @@ def test_seeds_beyond_the_promise_are_clean_and_end_in_each_of_the_three_ways():
     outcomes = [protocol.run_seed(seed, protocol.Options()) for seed in seeds]
 
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
-    ends = {tuple(m for m in outcome.marks if m.startswith("beyond:")) for outcome in outcomes}
-    hurt = "beyond:damaged"
-    assert {(hurt,), (hurt, "beyond:lost"), (hurt, "beyond:undecided")} <= ends
+    hurt, stops = "beyond:damaged", {"beyond:lost", "beyond:undecided"}
+    ends = {tuple(stops.intersection(one.marks)) for one in outcomes if hurt in one.marks}
+    assert ends == {(), ("beyond:lost",), ("beyond:undecided",)}
+    assert any("beyond:long-end" in outcome.marks for outcome in outcomes)

@@ -1,0 +1,10 @@
+DESCRIPTION = "A member is in doubt about one batch, however long the damage at its end is."
+MODULE = "fusee.log.boot"
+FRAGMENT = """\
+        last_op = max(end.doubt_op, 0 if unknown is None else unknown.last_op)
+"""
+INSTEAD = """\
+        last_op = 0 if unknown is None else unknown.last_op
+"""
+LEVEL = "group"
+SCENARIO = "doubts_are_as_long_as_the_damage"
