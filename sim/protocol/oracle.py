@@ -31,7 +31,7 @@ def stop_op(disks: Sequence[MemberDisk], decided: Sequence[bytes]) -> int | None
     log_view = max(disk.log_view_in_force for disk in disks)
     newest = [disk for disk in disks if disk.log_view_in_force == log_view]
     for op in count(max(disk.store.applied.op for disk in disks) + 1):
-        batch = BatchId(op, decided[op]) if op < len(decided) else _named(newest, op)
+        batch = BatchId(op, decided[op]) if op < len(decided) else _named(disks, newest, op)
         holders = [disk for disk in disks if batch is not None and disk.names(batch)]
         if any(disk.whole(op) for disk in holders):
             continue
@@ -43,7 +43,12 @@ def stop_op(disks: Sequence[MemberDisk], decided: Sequence[bytes]) -> int | None
     return None
 
 
-def _named(newest: Sequence[MemberDisk], op: int) -> BatchId | None:
-    """Return which batch the newest log has at an op, or began with."""
+def _named(disks: Sequence[MemberDisk], newest: Sequence[MemberDisk], op: int) -> BatchId | None:
+    """Return which batch the newest log has at an op, or began with.
+
+    An older log that has the batch which it began with is the same up to there.
+    """
     known = [disk.id_at(op) for disk in newest if op <= len(disk.frames)]
-    return next(iter(known + [disk.vouch for disk in newest if disk.vouch.op == op]), None)
+    for start in (disk.vouch for disk in newest if disk.vouch.op >= op):
+        known += [start] if start.op == op else [d.id_at(op) for d in disks if d.names(start)]
+    return next(iter(known), None)

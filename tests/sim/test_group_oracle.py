@@ -7,6 +7,7 @@ from itertools import count, islice
 import pytest
 
 from fusee.log.batch import build_batch
+from fusee.log.superblock import Unknown
 from fusee.testing.outcome import Verdict
 from fusee.vr.messages import NOTHING
 from fusee.vr.store_duties import Made
@@ -66,3 +67,12 @@ def test_seeds_beyond_the_promise_are_clean_and_end_in_each_of_the_three_ways():
     ends = {tuple(stops.intersection(one.marks)) for one in outcomes if hurt in one.marks}
     assert ends == {(), ("beyond:lost",), ("beyond:undecided",)}
     assert any("beyond:long-end" in outcome.marks for outcome in outcomes)
+
+
+def test_a_batch_in_doubt_is_known_by_an_older_log_that_has_the_start_of_the_view():
+    second = build_batch(GROUP, 1, 1, 2, BATCH.hash, 0, 0, [(0, b"b")])
+    older = MemberDisk(view=2, log_view=1, frames=[Frame(BATCH), Frame(second)])
+    older.rot(1)
+    newest = MemberDisk(view=2, log_view=2, vouch=older.id_at(2), unknown=Unknown(1, 2, 2))
+
+    assert stop_op([older, newest, MemberDisk()], UNDECIDED) == 1
