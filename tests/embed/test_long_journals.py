@@ -1,0 +1,63 @@
+"""A run is told when its journal is long enough, and held where it takes no more."""
+
+from __future__ import annotations
+
+from fusee import Context, workflow
+from fusee.base.limits import JOURNAL_BYTES_ENOUGH, KIB, OPERATIONS_ENOUGH, OPERATIONS_MAX
+from tests.support.aio import in_loop
+from tests.support.worlds import opened
+
+PAGE_BYTES = 128 * KIB
+
+
+async def fetch_page() -> str:
+    return "x" * PAGE_BYTES
+
+
+@workflow
+async def until_it_is_enough(ctx: Context, is_large: bool, sizes: list[int]) -> list[int]:
+    """Works until it is told to continue, twice; returns how many operations that took."""
+    while not ctx.should_continue_as_new:
+        if is_large:
+            await ctx.step(fetch_page)
+        else:
+            ctx.random()
+    sizes = [*sizes, ctx.journal_size()]
+    return sizes if len(sizes) == 2 else ctx.continue_as_new(is_large, sizes)
+
+
+@workflow
+async def never_continues(ctx: Context) -> None:
+    while True:
+        for _ in range(1_000):
+            ctx.random()
+        await ctx.sleep(0)
+
+
+@in_loop
+async def test_each_run_of_a_chain_has_enough_after_so_many_operations() -> None:
+    async with opened(until_it_is_enough) as world:
+        sizes = await world.finish(world.engine.run(until_it_is_enough, "w", False, []))
+
+    assert sizes == [OPERATIONS_ENOUGH] * 2
+
+
+@in_loop
+async def test_or_after_so_many_bytes() -> None:
+    async with opened(until_it_is_enough) as world:
+        sizes = await world.finish(world.engine.run(until_it_is_enough, "w", True, []))
+
+    assert sizes == [JOURNAL_BYTES_ENOUGH // PAGE_BYTES] * 2
+
+
+@in_loop
+async def test_a_run_that_never_continues_is_held_and_told_what_to_do() -> None:
+    async with opened(never_continues) as world:
+        await world.finish(world.engine.start(never_continues, "w"))
+        await world.settle()
+        held = world.held("w")
+
+    assert held is not None
+    assert held.reason == "journal-full"
+    assert f"{OPERATIONS_MAX:,} operations" in held.text
+    assert "continue_as_new" in held.text
