@@ -148,7 +148,8 @@ class _Opinions:
             _note(hashes, change.vouch.op, change.vouch.hash)
             for op, held in self._held[slot].items():
                 _note(hashes, op, held.hash)
-        for op in range(max(hashes), 0, -1):
+        # Only ops that somebody holds have a link. Those below are as many as the group is old.
+        for op in sorted({op for known in self._held.values() for op in known}, reverse=True):
             if op not in hashes:
                 continue
             prev = self._prev(op, hashes[op])

@@ -6,6 +6,7 @@ what, under which log view, what was decided, and what was damaged since.
 
 from __future__ import annotations
 
+import time
 from dataclasses import dataclass
 
 import pytest
@@ -58,6 +59,14 @@ def test_the_newest_log_view_is_followed_and_not_the_longest_log():
 def test_what_one_member_has_is_kept():
     said = {0: report(held(1)), 1: report(held(1), held(2))}
     assert choose(NOTHING, said, 2) == Chosen(ids(1, 2), NOTHING)
+
+
+def test_the_choice_takes_no_longer_for_all_that_a_group_has_decided():
+    op = 100_000_000
+    said = {0: report(commit=op - 2), 1: report(held(op + 1), commit=op)}
+    began_s = time.process_time()
+    assert choose(said[0].commit, said, 2) == Chosen(ids(op + 1), said[1].commit, is_far=True)
+    assert time.process_time() - began_s < 0.2
 
 
 def test_what_is_only_damaged_is_waited_for():
