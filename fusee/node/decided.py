@@ -50,8 +50,9 @@ class DecidedBatches:
         while len(by_op) > 1 and (
             len(by_op) > DECIDED_BATCHES_MAX or self._bytes > WINDOW_BYTES_MAX
         ):
-            oldest = by_op.pop(self._first_op, None)
-            self._bytes -= len(oldest.data) if oldest is not None else 0
+            if self._first_op not in by_op:
+                self._first_op = next(iter(by_op))  # A checkpoint may have skipped millions.
+            self._bytes -= len(by_op.pop(self._first_op).data)
             self._first_op += 1
 
     def keep_loaded(self, batches: Sequence[Batch]) -> None:

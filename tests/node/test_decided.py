@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import time
+
 from fusee.base.checksum import NO_HASH
+from fusee.base.limits import DECIDED_BATCHES_MAX
 from fusee.node.decided import READERS_MAX, DecidedBatches
 from tests.support.logs import next_batch
 
@@ -21,3 +24,14 @@ def test_what_was_loaded_for_a_slow_reader_stays_while_a_fast_one_goes_on():
 
 def test_what_nobody_comes_for_does_not_pile_up():
     assert len(loaded(*range(10, 90, 10))) == 2 * READERS_MAX
+
+
+def test_what_a_checkpoint_has_skipped_costs_no_time():
+    decided, far_op = DecidedBatches(), 20_000_000
+    ops = range(far_op, far_op + DECIDED_BATCHES_MAX + 1)
+    batches = [next_batch(op, NO_HASH) for op in (1, *ops)]
+    began_s = time.process_time()
+    for batch in batches:
+        decided.add(batch)
+    assert time.process_time() - began_s < 0.2
+    assert [op for op in (1, *ops) if decided.read(op, op, 1)] == [*ops[1:]]
