@@ -83,6 +83,7 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
     state.was_member |= state.has_vote
     state.heard_ns.clear()
     state.lags_ns.clear()
+    state.heard_log_view, state.given_up = 0, None
     state.ending = None
     view_change.enter(state, view, now_ns, ready)
     # M-6: they may have what a quorum of the new members still misses.

@@ -182,7 +182,9 @@ class ReplicaState(msgspec.Struct):
     opinions: dict[int, Opinion] = {}
     """What members had said of that batch."""
     given_up: Undecided | None = None
-    """What an operator has given up, until a view begins (V-14)."""
+    """What an operator has given up, until a view begins, here or elsewhere (V-14)."""
+    heard_log_view: int = 0
+    """The newest one that a report of this epoch has named."""
     job: InstallJob | None = None
     staged: Staged | None = None
     """What is staged stays so over views: it is decided (I-6)."""

@@ -127,6 +127,9 @@ def on_do_view_change(
     primary came back from a restart (V-2).
     """
     remembering.on_report(state, slot, message)
+    if message.log_view > state.heard_log_view:
+        # V-14: that view may have begun since the word, and have another batch at its op.
+        state.heard_log_view, state.given_up = message.log_view, None
     if message.view > state.view:
         enter(state, message.view, now_ns, ready)
     if message.view != state.view or not state.is_primary:
