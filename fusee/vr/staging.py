@@ -44,12 +44,16 @@ def begin(
 
     `start` is the head of the log the view began with; None if it begins with this one.
     """
-    damaged = next((entry.op - 1 for entry in state.tail.damaged()), state.commit_op)
-    # What is damaged is staged again too: behind the bracket nothing remembers it (V-13).
-    base = state.tail.id_at(min(state.commit_op, damaged, state.tail.first_in_memory() - 1))
-    head = links[-1] if links else commit
+    base, head = _sound_base(state), links[-1] if links else commit
     state.job = InstallJob(state.view, start or head, commit, base, [*links], {}, is_far=True)
     state.may_ask_ns = now_ns
+
+
+def _sound_base(state: ReplicaState) -> BatchId:
+    """Return the batch up to which the own log stays as it is."""
+    damaged = next((entry.op - 1 for entry in state.tail.damaged()), state.commit_op)
+    # What is damaged is staged again too: behind the bracket nothing remembers it (V-13).
+    return state.tail.id_at(min(state.commit_op, damaged, state.tail.first_in_memory() - 1))
 
 
 def is_complete(state: ReplicaState, job: InstallJob) -> bool:
@@ -69,6 +73,11 @@ def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if staged is None or staged.base != job.base or staged.head.op > job.commit.op:
         # Also what was on its way when a view began with less than the last one knew.
         staged = state.staged = Staged(job.base, job.base)
+    if job.checkpoint is None and staged.head.op < (own := _sound_base(state)).op < job.commit.op:
+        # Damage was mended meanwhile. What follows it may be nowhere else, and no checkpoint is
+        # taken for what the own log holds (C-7).
+        staged = state.staged = Staged(own, own)
+        job.base = own
     if may_ask(state, now_ns):
         ask_behind(state, staged.head, ready)
 
