@@ -19,8 +19,23 @@ from fusee.log.window import Window
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from fusee.log.frame import Envelope
     from fusee.log.segment import SegmentHeader
+    from fusee.log.superblock import Superblock
     from fusee.log.window import Read
+
+
+def is_given_up(envelope: Envelope, superblock: Superblock) -> bool:
+    """Whether a batch is left of a write that was cut off, and a later view began without it (I-4).
+
+    It lies behind the end, and only what lies before it says so. A view that changes nothing of a
+    log writes no bracket, but whatever its log has behind the vouch was written in that view.
+    """
+    if envelope.kind != FrameKind.BATCH or envelope.log_gen != superblock.log_gen:
+        return False
+    vouch = superblock.vouch
+    is_other = envelope.op == vouch.op and envelope.body_hash != vouch.hash
+    return envelope.accept_view < superblock.log_view and (envelope.op > vouch.op or is_other)
 
 
 def last_op_hidden(

@@ -22,7 +22,7 @@ from fusee.log.bracket import begins_write
 from fusee.log.chain import Chain, frame_at
 from fusee.log.content import FramePlace, Stretch
 from fusee.log.damage import DISOWNED, find_cause, later_envelopes
-from fusee.log.doubt import last_op_hidden
+from fusee.log.doubt import is_given_up, last_op_hidden
 from fusee.log.ending import EndClass, LogEnd, Place
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
 from fusee.log.scan import load_headers
@@ -124,6 +124,8 @@ class MemberScan:
         chain.op = self.content.log.head.op
         finding, index, offset = self._find_cause()
         envelope, is_torn = finding.envelope, finding.has_older_unit
+        if envelope is not None and is_given_up(envelope, self.superblock):
+            envelope = None
         later = None
         if is_torn or envelope is None:
             later = self._find_later(index, offset, proves=is_torn)
@@ -147,6 +149,8 @@ class MemberScan:
                 f"case 8: written in view {envelope.accept_view}, and the superblock knows only"
                 f" view {view_max}. It is older than the log"
             )
+        if is_given_up(envelope, superblock):
+            raise Unclear(f"op {envelope.op} is of an older view than the log has there")
         unit = bytes(self._windows[self._index].get(self._offset, BLOCK_SIZE)[:UNIT_CONTENT])
         place = FramePlace(self.current.number, self._offset, size_bytes)
         self._assembly.take(envelope, unit, body, place)
@@ -196,6 +200,8 @@ class MemberScan:
         found = later_envelopes(self._read, self.headers[index:], offset + BLOCK_SIZE, self._chain)
         for place, envelope in found:
             self._seq_max = max(self._seq_max, envelope.local_seq)
+            if is_given_up(envelope, self.superblock):
+                continue
             if first is None:
                 first, first_op = (place, envelope), self._expected_op(envelope)
             if not proves or begins_write(envelope) or envelope.durable_op >= first_op:

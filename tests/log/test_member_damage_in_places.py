@@ -10,11 +10,15 @@ from hypothesis import strategies as st
 
 from fusee.io.member import MemberBarred
 from fusee.log.frame import FrameKind
+from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import BatchId
+from fusee.vr.ready import Duty, Write
 from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
+from tests.support.ram_device import BLOCK_SIZE
 
 ENVELOPE, BODY = 0, 2
 """Units of a frame."""
+ROOMY = SegmentSizes(first_bytes=128 * 1024)
 
 events = st.tuples(
     st.sampled_from(["write", "seal", "install", "install in pieces", "abandon", "mend"]),
@@ -135,3 +139,56 @@ def test_a_doubt_is_about_the_batches_that_lay_in_the_damage_and_no_more(count, 
     doubt = opened.opened.superblock.unknown
     assert doubt is not None
     assert (doubt.op, doubt.last_op) == (9 - count, 8)
+
+
+def cut_off(log: MemberLog, duty: Duty, block: int) -> tuple[str, int]:
+    """Let all blocks of a write land but one; return where that belongs."""
+    before = log.device.copy()
+    log.do(duty)
+    file, offset, _ = log.device.writes[-1]
+    offset += block * BLOCK_SIZE
+    log.device.write(file, offset, before.read(file, offset, BLOCK_SIZE))
+    return file, offset
+
+
+@pytest.mark.parametrize(
+    ("size", "block", "count", "views"),
+    [(100, 0, 0, 1), (100, 0, 1, 1), (100, 0, 1, 2), (5_000, 1, 0, 1)],
+)
+def test_damage_does_not_bring_back_a_write_that_a_later_view_began_without(
+    size, block, count, views
+):
+    log = MemberLog(member_device(), sizes=ROOMY)
+    log.write(2)
+    log.seal()
+    place = cut_off(log, Write(tuple(chain(log.log.head, 3, size, mark=1)), 0, 2), block)
+    log = MemberLog(log.device)
+    log.promise(1, 1, log.log.head)
+    log.write(count)
+    if views == 2:
+        log.promise(2, 2, log.log.head)
+    whole = [id_of(batch) for batch in log.batches]
+    log.device.garble(*place, BLOCK_SIZE)
+
+    opened = log.again()
+
+    for life in (opened, opened.again()):
+        doubt = life.opened.superblock.unknown
+        assert names(life) == whole[:2]
+        assert doubt is not None
+        assert doubt.op == 3
+
+
+def test_a_log_that_has_another_batch_than_its_vouch_bars_the_member():
+    log = MemberLog(member_device(), sizes=ROOMY)
+    log.write(2)
+    (first,) = chain(log.log.head, 1, 9_000, mark=1)
+    place = cut_off(log, Write((first, *chain(id_of(first), 2)), 0, 2), 0)
+    log = MemberLog(log.device)
+    log.promise(1, 1, log.log.head)
+    log.write(3)
+    log.promise(2, 2, log.log.head)
+    log.device.garble(*place, 3 * BLOCK_SIZE)
+
+    with pytest.raises(MemberBarred, match="op 5 is of an older view"):
+        log.again()
