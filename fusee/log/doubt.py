@@ -19,6 +19,7 @@ from fusee.log.window import Window
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from fusee.log.ending import Place
     from fusee.log.frame import Envelope
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
@@ -59,10 +60,25 @@ def last_op_hidden(
     return last_op
 
 
-def _beginnings(window: Window, start: int, local_seq: int) -> Iterator[bytes]:
+def count_lost(
+    read: Read, segments: Iterable[SegmentHeader], offset: int, local_seq: int, until: Place
+) -> int:
+    """Return how many frames may have begun from `offset` of the first segment to a later frame."""
+    count = 0
+    for header in segments:
+        if header.number <= until.segment:
+            end = until.offset if header.number == until.segment else None
+            count += sum(1 for _ in _beginnings(Window(read, header), offset, local_seq, end))
+        offset = DATA_START
+    return count
+
+
+def _beginnings(
+    window: Window, start: int, local_seq: int, end: int | None = None
+) -> Iterator[bytes]:
     """Yield the first unit of each block that may begin a frame, up to one never written."""
     expected_seq = max(local_seq + 1, window.header.first_seq)
-    for offset in range(start, window.size_bytes, BLOCK_SIZE):
+    for offset in range(start, end or window.size_bytes, BLOCK_SIZE):
         contents, numbers = split_units(window.get(offset, BLOCK_SIZE))
         first_unit = offset // BLOCK_SIZE * BLOCK_UNITS
         tags = [UnitTag(tag, unit, window.file_key) for unit, tag in enumerate(numbers, first_unit)]

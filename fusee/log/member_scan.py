@@ -22,7 +22,7 @@ from fusee.log.bracket import begins_write
 from fusee.log.chain import Chain, frame_at
 from fusee.log.content import FramePlace, Stretch
 from fusee.log.damage import DISOWNED, find_cause, later_envelopes
-from fusee.log.doubt import is_given_up, last_op_hidden
+from fusee.log.doubt import count_lost, is_given_up, last_op_hidden
 from fusee.log.ending import EndClass, LogEnd, Place
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
 from fusee.log.scan import load_headers
@@ -65,6 +65,8 @@ class MemberScan:
         self._assembly = Assembly(superblock.base)
         self._known_to = self._index, self._offset, self._chain.local_seq
         """Segment, offset and local_seq up to which no batch of the log can be missing."""
+        self._gap_seq = self._gap_op = 0
+        """local_seq of a batch behind damage, and how far the log went at most if it is a copy."""
         self.is_sealed = True
         """Whether the last frame is a witness of all before it."""
 
@@ -166,6 +168,8 @@ class MemberScan:
         self._offset += size_bytes
         if is_clear:
             self._known_to = self._index, self._offset, envelope.local_seq
+            if envelope.local_seq > self._gap_seq:
+                self._gap_op = 0
         self.is_sealed = envelope.kind == FrameKind.SEAL
 
     def _go_to(self, index: int, offset: int) -> None:
@@ -217,8 +221,14 @@ class MemberScan:
 
     def _jump(self, place: Place, envelope: Envelope) -> None:
         """Go on at a later frame, whoever came before it."""
-        self._go_to(place.segment - self.headers[0].number, place.offset)
         chain = self._chain
+        if envelope.kind == FrameKind.BATCH and envelope.log_gen % 2 == 0:
+            # It may be a copy of the first that is lost, and only the next frame says so (S-15).
+            segments = self.headers[self._index :]
+            lost = count_lost(self._read, segments, self._offset, chain.local_seq, place)
+            self._gap_seq = envelope.local_seq
+            self._gap_op = max(self._gap_op, envelope.op - 1 + lost)
+        self._go_to(place.segment - self.headers[0].number, place.offset)
         chain.local_seq, chain.boot_count = envelope.local_seq - 1, envelope.boot_count
         chain.prev_local = envelope.prev_local
         self._assembly.skip()
@@ -235,7 +245,8 @@ class MemberScan:
             raise Unclear(f"which batch op {unnamed[0]} was cannot be told")
         found = self.headers[index]
         is_certain = finding.has_older_unit and not self._assembly.may_miss_batch
-        doubt_op = 0 if is_certain else self._last_op_hidden()
+        is_certain = is_certain and self._gap_op <= content.log.head.op
+        doubt_op = 0 if is_certain else max(self._gap_op, self._last_op_hidden())
         if not finding.has_older_unit:
             self._go_to(index, offset)  # What is in doubt is written over first.
         if content.log.head.op < checkpoint.op and not is_certain:

@@ -12,7 +12,7 @@ from fusee.io.member import MemberBarred
 from fusee.log.frame import FrameKind
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import BatchId
-from fusee.vr.ready import Duty, Write
+from fusee.vr.ready import Duty, Rewrite, Write
 from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
 from tests.support.ram_device import BLOCK_SIZE
 
@@ -192,3 +192,22 @@ def test_a_log_that_has_another_batch_than_its_vouch_bars_the_member():
 
     with pytest.raises(MemberBarred, match="op 5 is of an older view"):
         log.again()
+
+
+@pytest.mark.parametrize("is_seal_garbled", [False, True])
+def test_a_copy_without_its_seal_does_not_end_the_log_before_what_is_lost(is_seal_garbled):
+    log = MemberLog(member_device(), sizes=ROOMY)
+    batches = log.write(5)
+    log.rot(3)
+    log = MemberLog(log.device)
+    seal = cut_off(log, Rewrite(batches[2], 0), 1)
+    if is_seal_garbled:
+        log.device.garble(*seal, BLOCK_SIZE)
+
+    opened = reopened(log, dict.fromkeys([2, 3, 4], ENVELOPE))
+
+    assert opened is not None
+    for life in (opened, opened.again()):
+        doubt = life.opened.superblock.unknown
+        assert doubt is not None
+        assert (doubt.op, doubt.last_op) == (4, 5)
