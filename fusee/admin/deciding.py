@@ -31,7 +31,7 @@ class Open(msgspec.Struct, frozen=True):
     op: int
     hash: bytes
     last_op: int
-    """Of the longest log among those that answer: what lies between goes with it."""
+    """Of the longest log among those that answer, doubts included: all between goes with it."""
     said: tuple[tuple[str, str], ...]
     """Name and word of each member that has reported."""
     silent: tuple[str, ...]
@@ -62,7 +62,7 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> Open | None:
     return Open(
         found.op,
         found.hash,
-        max(one.head_op for one in ours),
+        max(max(one.head_op, one.undecided.doubt_op) for one in ours if one.undecided),
         tuple((one.name, said[one.slot]) for one in view.replicas if one.slot in said),
         tuple(one.name for one in view.replicas if one.slot not in said),
     )

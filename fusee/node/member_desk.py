@@ -206,7 +206,7 @@ def _undecided(state: ReplicaState) -> Undecided | None:
     if found is None:
         return None
     opinions = [Opinion(slot, said) for slot, said in state.opinions.items()]
-    return Undecided(found.op, found.hash, tuple(opinions))
+    return Undecided(found.op, found.hash, tuple(opinions), state.unknown_op_max)
 
 
 def _copied(origin: Origin, slot: int) -> ViewBegun:

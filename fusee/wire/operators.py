@@ -206,6 +206,8 @@ class Undecided(Message, frozen=True):
     """Empty where nobody knows which batch it was."""
     opinions: tuple[Opinion, ...] = ()
     """Of those who have reported for the view."""
+    doubt_op: Number = 0
+    """The last op that this replica may have acknowledged, though its log ends before it."""
 
 
 class Standing(Message, frozen=True, tag="standing"):

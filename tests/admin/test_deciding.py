@@ -33,6 +33,13 @@ def test_what_is_open_is_told_by_whoever_was_to_lead_last():
     assert view.reasons[0].code == "undecided"
 
 
+def test_what_a_replica_is_in_doubt_about_may_be_lost_too():
+    doubting = changing(1, undecided=Undecided(9, HASH, doubt_op=14), view=13)
+    found = look(changing(0, 0, 1), doubting, dead(2))[1]
+    assert found is not None
+    assert found.last_op == 14
+
+
 def test_nothing_is_open_while_somebody_leads_or_nobody_says_so():
     assert look(*(heard(standing(slot)) for slot in range(3)))[1] is None
     assert look(changing(0), changing(1), dead(2))[1] is None
