@@ -87,7 +87,7 @@ class Client:
             self._waiters.discard(future)
 
     async def _confirmed(self) -> None:
-        """Wait until a quorum says that this engine led when it looked (Q-1, CA-2).
+        """Wait until a quorum says that this engine led when it looked (Q-1, CA-2, K-2).
 
         For answers that tell what is. An ack needs none: its own record is committed.
         """

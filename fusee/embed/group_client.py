@@ -6,7 +6,7 @@
 
 A call survives its primary: it is sent again to the next one, with the same request or signal
 id, so that it is one start and one signal however often it arrives (CA-1). After 30 s nobody
-knows, and the caller is told so.
+knows, and the caller is told so (SD-3). A backup answers nothing by itself (Q-10).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@
 
 Every start has a request id: the same ID with the same request is the same run, before any
 policy, so that a start repeated by its client never makes two runs and never complains
-about itself (rule ID-2).
+about itself (ID-2), whichever replica leads (K-1) and however little is left of the log (K-3).
 """
 
 from __future__ import annotations

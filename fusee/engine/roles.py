@@ -4,7 +4,8 @@
     Leading              fold up to the start of the reign, then take calls and wake the runs
     Following            after a reign: take back what is undecided, in one call, and fold again
 
-After a deposition the engine equals one that was rebuilt from the committed log (rule LD-2).
+After a deposition the engine equals one that was rebuilt from the committed log (LD-2, V-12).
+A backup is given decided batches only (E-1), and may be behind them until it is to lead (E-3).
 """
 
 from __future__ import annotations

@@ -172,7 +172,7 @@ class LogContent:
         """A segment begins with a frame of the log that `base` names.
 
         Reading from there on gives the same log as reading all of it, unless a bracket replaces
-        what lies before.
+        what lies before (I-7).
         """
         bracket = self.bracket
         if base.log_gen == self.log_gen:

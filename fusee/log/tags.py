@@ -7,7 +7,7 @@ A frame is written to one disk as units of 504 content bytes and an 8-byte tag:
 The check is a function of local_seq, the last bit, whether the unit is the first of its
 frame, the unit's number in its file, and the file's key. A unit whose check holds was
 written here, by us, for that local_seq; a unit that landed elsewhere, or rotted, fails it
-(but for 1 in 2^23). Only the writer sets tags, so content that imitates a frame header can
+(H-8; but for 1 in 2^23). Only the writer sets tags, so content that imitates a frame header can
 never be taken for one: it lacks the first-unit mark.
 
 `local_seq` only grows, over restarts and over the lives of a recycled file, so a valid tag

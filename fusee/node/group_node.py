@@ -6,8 +6,8 @@
                                                └─> publish       then what is new (GN-3)
 
 A plain object: one input after the other, none of which waits or raises. What fails stops the
-node for good, once (GN-5). Everything belongs to the thread that owns the log, but for what
-says "any thread". Rules: docs/internals/node.md.
+node for good, once (GN-5, SD-6). Everything belongs to the thread that owns the log, but for
+what says "any thread". Rules: docs/internals/node.md.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ def _follow(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
     is_suspect = now_ns - heard_ns > silence_ns(state) or now_ns < state.suspect_until_ns
     if is_suspect and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
-    elif is_missing(state):
+    elif is_missing(state):  # H-7: no view has waited for these.
         ask(state, now_ns, ready)
 
 

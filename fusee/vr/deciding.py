@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 def decide(state: ReplicaState) -> None:
     """Rule N-2: decided is what a quorum of this view's members holds durably.
 
+    So is what the view has inherited, for their logs are durably of this view (N-3).
+
     The others hear of it with the next batch or heartbeat: a message of its own would wake
     everybody once more for each commit.
     """

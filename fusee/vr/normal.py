@@ -53,7 +53,7 @@ def on_groups(
     assert op == state.head_op + 1, "ops are dense"
     assert state.status is ReplicaStatus.NORMAL, "only a normal primary proposes (G-4)"
     assert state.slot == state.view % state.member_count, "only the primary of a view proposes"
-    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us
+    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us  # TM-1
     batch = build_batch(
         state.group_id,
         state.epoch,

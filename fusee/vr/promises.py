@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def save(state: ReplicaState, ready: Ready) -> None:
-    """Have what is promised now made durable."""
+    """Have what is promised now made durable, and a doubt with it (R-5)."""
     if not state.is_saving:
         state.is_saving = True
         state.has_more_to_save = False

@@ -102,7 +102,7 @@ def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
             remembered=remembered,
             clock_us=clock_us,
         )
-    unknown = state.unknown
+    unknown = state.unknown  # V-9: who is in doubt takes part, and abstains.
     return DoViewChange(
         epoch=state.epoch,
         view=state.view,

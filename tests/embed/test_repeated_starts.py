@@ -7,6 +7,7 @@ import pytest
 from fusee import Context, Engine, Run, Signal, WorkflowTerminated, workflow
 from fusee.record.kinds import Started
 from tests.support.aio import in_loop
+from tests.support.trimmed import trim
 from tests.support.worlds import opened
 
 go: Signal[str] = Signal[str]("go")
@@ -49,3 +50,18 @@ async def test_a_start_repeated_after_others_used_its_id_makes_no_second_run() -
             2,
             3,
         ]
+
+
+@pytest.mark.real
+@in_loop
+async def test_a_start_is_known_when_the_log_has_let_go_of_it(tmp_path) -> None:
+    async with Engine.open(tmp_path, workflows=[waits]) as engine:
+        first = await start(engine, "click-1", 1)
+        await first.signal(go, "a")
+        await first.result()
+    assert trim(tmp_path) > 0
+
+    async with Engine.open(tmp_path, workflows=[waits]) as engine:
+        again = await start(engine, "click-1", 1)
+
+        assert (again.ordinal, await again.result()) == (1, "a 1")
