@@ -53,7 +53,8 @@ def on_groups(
     assert op == state.head_op + 1, "ops are dense"
     assert state.status is ReplicaStatus.NORMAL, "only a normal primary proposes (G-4)"
     assert state.slot == state.view % state.member_count, "only the primary of a view proposes"
-    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us  # TM-1
+    # TM-1: a clock that is behind holds the time of the group flat.
+    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us
     batch = build_batch(
         state.group_id,
         state.epoch,
