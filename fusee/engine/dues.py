@@ -21,12 +21,13 @@ if TYPE_CHECKING:
 class Dues:
     """Due times by run and position. Knows nothing of runs without any."""
 
-    __slots__ = ("_of", "_unread")
+    __slots__ = ("_is_kept", "_of", "_unread")
 
     def __init__(self) -> None:
         self._of: dict[Run, dict[int, int]] = {}
         self._unread: dict[Run, None] = {}
         """Runs whose records are to be read from the first."""
+        self._is_kept = True
 
     def note(self, run: Run, records: bytes | memoryview) -> None:
         """Take in the next group of a run."""
@@ -53,12 +54,19 @@ class Dues:
 
     def expect(self, run: Run) -> None:
         """A run has come from the store: its records are read later, as a whole."""
-        self._unread[run] = None
+        if self._is_kept:
+            self._unread[run] = None
 
     def begin(self, runs: Iterable[Run]) -> None:
         """Begin anew with these runs, whose records are read later, a few at a time."""
         self._of.clear()
         self._unread = dict.fromkeys(runs)
+        self._is_kept = True
+
+    def end(self) -> None:
+        """Keep no run until the next beginning: who leads has timers, and reads nothing here."""
+        self.begin(())
+        self._is_kept = False
 
     def read(self, runs_max: int) -> bool:
         """Read the records of some runs that are unread; return whether there are more."""

@@ -162,7 +162,7 @@ class Roles:
         core.draining = False
         core.waking = Waking(core, dues)
         core.parking.begin()
-        dues.begin(())
+        dues.end()
         core.waking.go_on()
 
     def _lose(self) -> None:

@@ -1,0 +1,46 @@
+"""Runs that have left the table of a replica are kept by nothing else, while a view lasts."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+
+from fusee import Context, workflow
+from fusee.engine.run import Run
+from fusee.io.surroundings import Surroundings
+from sim.scenarios.role_group import Group, Seat
+from tests.support.aio import in_loop
+
+IMPATIENT = Surroundings(park_after_s=0.0)
+
+
+@workflow
+async def sleeps(ctx: Context) -> None:
+    await ctx.sleep(86_400)
+
+
+async def is_left(seat: Seat) -> None:
+    """Return once there is an open run, and none in memory."""
+    table = seat.engine.life.core.table
+    while not table.open_count or table.open_runs():
+        await asyncio.sleep(0)
+
+
+def count_kept(workflow_id: str) -> int:
+    gc.collect()
+    return sum(type(one) is Run and one.workflow_id == workflow_id for one in gc.get_objects())
+
+
+@in_loop
+async def test_a_primary_keeps_no_run_that_came_back_and_has_left_again() -> None:
+    group = Group(has_stores=True)
+    async with group.joined(sleeps, surroundings=IMPATIENT) as primary:
+        group.elect(primary)
+        run = await primary.engine.start(sleeps, "asked-of-a-primary")
+        await is_left(primary)
+
+        for _ in range(3):
+            await run.describe()
+            await is_left(primary)
+
+        assert count_kept("asked-of-a-primary") == 0
