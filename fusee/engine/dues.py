@@ -48,7 +48,7 @@ class Dues:
             self._of.pop(run, None)
 
     def forget(self, run: Run) -> None:
-        """A run has ended."""
+        """A run has ended, or has left memory: then the store knows when it is due."""
         self._of.pop(run, None)
         self._unread.pop(run, None)
 

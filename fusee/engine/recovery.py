@@ -36,6 +36,7 @@ class Recovery:
         self.dues = dues
         if dues is not None:
             self.table.on_recalled = dues.expect
+            self.table.on_released = dues.forget
         """Kept where somebody may have to lead at once; a process that opens alone reads them
         with the rest of each run."""
 

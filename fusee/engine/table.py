@@ -48,6 +48,7 @@ class RunTable:
         "awaited",
         "index",
         "on_recalled",
+        "on_released",
         "open_count",
         "shard_count",
     )
@@ -58,6 +59,8 @@ class RunTable:
         self.open_count = self.index.open_count
         self.on_recalled: Callable[[Run], None] = _nobody_follows
         """Is told of open runs that come back from the store."""
+        self.on_released: Callable[[Run], None] = _nobody_follows
+        """And of those that leave memory for it."""
         self.awaited: dict[tuple[str, int], list[Callable[[Run], None]]] = {}
         """Who is to be told of the end of an open run, whether that is in memory or not."""
         self._latest: dict[str, Run | Finished] = {}
@@ -330,6 +333,7 @@ class RunTable:
         assert run.parked_op <= self.index.applied_op, "the store has its last group"
         assert self._latest.get(run.workflow_id) is run
         del self._latest[run.workflow_id]
+        self.on_released(run)
 
     def _forget_request(self, run: Run | Finished) -> None:
         """A run is no longer among the older ones in memory."""

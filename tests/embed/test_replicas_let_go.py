@@ -44,3 +44,21 @@ async def test_a_primary_keeps_no_run_that_came_back_and_has_left_again() -> Non
             await is_left(primary)
 
         assert count_kept("asked-of-a-primary") == 0
+
+
+@in_loop
+async def test_a_backup_keeps_no_run_that_sleeps_in_its_store() -> None:
+    group = Group(has_stores=True)
+    async with (
+        group.joined(sleeps, surroundings=IMPATIENT) as primary,
+        group.joined(sleeps, surroundings=IMPATIENT) as backup,
+    ):
+        group.elect(primary)
+        run = await primary.engine.start(sleeps, "folded-by-a-backup")
+        await is_left(primary)
+        await is_left(backup)
+
+        assert count_kept("folded-by-a-backup") == 0
+
+        group.elect(backup)
+        await group.finish(run.result())  # The store knows when it is due.
