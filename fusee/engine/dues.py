@@ -70,8 +70,8 @@ class Dues:
 
     def read(self, runs_max: int) -> bool:
         """Read the records of some runs that are unread; return whether there are more."""
-        for run in list(self._unread)[:runs_max]:
-            del self._unread[run]
+        for _ in range(min(runs_max, len(self._unread))):
+            run, _ = self._unread.popitem()
             for group in run.groups:
                 self.note(run, group)
         return bool(self._unread)

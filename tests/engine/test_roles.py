@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from contextlib import suppress
 from itertools import count
 
@@ -259,3 +260,19 @@ def test_due_times_are_read_again_after_a_deposition():
     first = dues.first(run)
     assert first is not None
     assert (first.due_us, first.position) == (97, 3)
+
+
+def test_reading_some_due_times_costs_nothing_for_the_runs_that_are_still_unread():
+    table, dues = RunTable(SHARD_COUNT), Dues()
+    dues.begin([table.add(str(number), None) for number in range(10_000)])
+
+    tracemalloc.start()
+    try:
+        before_bytes = tracemalloc.get_traced_memory()[0]
+        tracemalloc.reset_peak()
+        assert dues.read(1)
+        taken_bytes = tracemalloc.get_traced_memory()[1] - before_bytes
+    finally:
+        tracemalloc.stop()
+
+    assert taken_bytes < 10_000, "all runs were listed"
