@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from fusee.base.checksum import NO_HASH, hash128
 from fusee.base.errors import EngineStopped, RunStoreDamaged
-from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
+from fusee.base.limits import KIB, MIB, STORAGE_RESERVE_BYTES, WIRE_FRAME_BYTES_MAX
 from fusee.log.superblock import Checkpoint
 from fusee.sdk.logs import logger
 from fusee.store.export import Builder, content_id, read_chunks
@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 LOGGER = logger("fusee")
 ROOM_LOOK_S = 1.0
+CHUNKS_MAX = (WIRE_FRAME_BYTES_MAX - KIB) // 18
+"""The hashes of a checkpoint's chunks travel in one frame, where each takes 18 bytes."""
 _SIZE = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
 
 
@@ -173,13 +175,13 @@ class Shelf:
             self._stores.given.keep(self._hashes)
 
     def _cut(self, connection: sqlite3.Connection, store_op: int) -> tuple[bytes, ...] | None:
-        """Return the hashes of a snapshot's chunks, () if it is damaged, None if not now."""
+        """Return the hashes of a snapshot's chunks, () if it is of no use, None if not now."""
         put = self._stores.given.put
         try:
             (size_bytes,) = connection.execute(_SIZE).fetchone()
             if not self._has_room(size_bytes):
                 return None
-            return tuple(put(one) for one in self._unless_closed(read_chunks(connection)))
+            hashes = tuple(put(one) for one in self._unless_closed(read_chunks(connection)))
         except EngineStopped:
             return ()
         except (OSError, sqlite3.Error, RunStoreDamaged) as error:
@@ -187,6 +189,15 @@ class Shelf:
             if is_damage(error):
                 self.on_damaged(store_op)
             return ()
+        if len(hashes) > CHUNKS_MAX:
+            LOGGER.error(
+                "the run store is too large to be given to another replica: it has %d chunks, and"
+                " %d travel. Delete runs that have ended",
+                len(hashes),
+                CHUNKS_MAX,
+            )
+            return ()
+        return hashes
 
     def read_chunk(self, checkpoint: Checkpoint, known: bytes) -> bytes | None:
         """Return one of them."""

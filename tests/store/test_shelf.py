@@ -14,9 +14,11 @@ from fusee.store.chunks import ChunkFiles
 from fusee.store.export import CHUNK_BYTES, checkpoint_at
 from fusee.store.opening import open_database
 from fusee.store.places import file_of
-from fusee.store.shelf import Shelf
+from fusee.store.shelf import CHUNKS_MAX, Shelf
 from fusee.store.stores import StoreFiles
 from fusee.testing.store_disk import StoreDisks
+from fusee.vr.messages import Manifest, encode
+from fusee.wire.session import message_frame
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
 
@@ -237,3 +239,21 @@ def test_who_knows_the_chunks_from_another_donor_is_given_them_without_asking_ag
         assert other.shelf.read_chunk(checkpoint, known) == donor.shelf.read_chunk(
             checkpoint, known
         )
+
+
+def test_the_hashes_of_the_largest_store_that_is_given_fit_a_frame() -> None:
+    late = 2**63 - 1
+    checkpoint = Checkpoint(late, NO_HASH, NO_HASH, late)
+    manifest = Manifest(late, late, checkpoint, (NO_HASH,) * CHUNKS_MAX)
+
+    assert message_frame(GROUP_ID, encode(manifest))
+
+
+def test_a_store_of_more_chunks_is_not_given(
+    donor: Replica, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("fusee.store.shelf.CHUNKS_MAX", 2)
+    assert donor.shelf.export_chunks(donor.work()) is None
+
+    assert donor.shelf.export_chunks(donor.work()) is None
+    assert "too large" in caplog.text
