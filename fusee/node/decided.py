@@ -30,7 +30,7 @@ class DecidedBatches:
         self._loaded: Sequence[dict[int, Batch]] = ()
         """What the disk has given, a piece for each reader, newest first; replaced as a whole."""
         self._by_op: dict[int, Batch] = {}
-        self._first_op = 0
+        self._first_op: int = 0
         self._bytes = 0
 
     def take(self, tail: LogTail, above_op: int, until_op: int) -> None:

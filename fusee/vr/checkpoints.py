@@ -131,6 +131,7 @@ def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
     if kept.is_fetched:
         known.fetch, known.made = None, kept.checkpoint
         known.covers = True
+        state.head_ts_us = max(state.head_ts_us, kept.checkpoint.ts_us)  # It may be the head.
         known.is_distrusted = False
         if known.ruined_op is not None:
             known.own = known.before = kept.checkpoint

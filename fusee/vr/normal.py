@@ -91,7 +91,7 @@ def on_written(state: ReplicaState, op: OpNumber) -> bool:
 
 
 def can_propose(state: ReplicaState) -> bool:
-    """Whether the primary may order another batch now (G-4, N-7, N-8, SD-1, M-2)."""
+    """Whether the primary may order another batch now (G-4, N-7, N-8, SD-1, M-2, TM-1)."""
     return (
         state.is_normal
         and state.is_primary
@@ -99,7 +99,14 @@ def can_propose(state: ReplicaState) -> bool:
         and state.ending is None
         and state.head_op - state.commit_op < state.limits.window_batches
         and state.head_op - state.durable_op < state.limits.lag_batches
+        and (state.head_op > state.barrier_op or _knows_the_time(state))
     )
+
+
+def _knows_the_time(state: ReplicaState) -> bool:
+    """TM-1: the next batch must not be older than an inherited head, which may be damaged."""
+    head = state.tail.get(state.head_op)
+    return head is None or head.batch is not None or head.is_on_disk_only
 
 
 def propose(

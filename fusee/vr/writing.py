@@ -102,6 +102,7 @@ def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     entry = state.tail.get(batch.op)
     if entry is not None and entry.hash == batch.hash and entry.place is Place.DAMAGED:
         state.tail.mend(entry, batch)
+        state.head_ts_us = max(state.head_ts_us, batch.ts_us)
         ending.note(state, batch)
     elif state.lost.get(batch.op) != batch.hash:
         return
