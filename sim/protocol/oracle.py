@@ -35,6 +35,8 @@ def stop_op(disks: Sequence[MemberDisk], decided: Sequence[bytes]) -> int | None
         holders = [disk for disk in disks if batch is not None and disk.names(batch)]
         if any(disk.whole(op) for disk in holders):
             continue
+        if batch is None and any(op <= disk.vouch.op for disk in newest):
+            holders = [disk for disk in disks if op <= len(disk.frames)]  # It may be that one.
         unsure = sum(disk.doubts(op) or any(disk is one for one in holders) for disk in disks)
         is_wanted = batch is not None or any(disk.doubts(op) for disk in newest)
         if op < len(decided) or (is_wanted and 2 * unsure > len(disks)):
