@@ -86,8 +86,6 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
         assert await run.result() == 7
         with pytest.raises(RunNotFound):
             await engine.get(added, "order-2").describe()
-        history = await fusee("history", *seed)
-        assert "decision" in history.stdout
         assert (await fusee("decide", *seed)).exit_code == 5
     finally:
         supervising.cancel()

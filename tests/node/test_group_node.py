@@ -261,6 +261,15 @@ def test_operators_can_have_a_quorum_leave_a_view_and_one_backup_alone_changes_n
     assert second.node.watched.history[-1].cause is Cause.OPERATOR
 
 
+def test_a_view_that_begins_after_a_decision_by_hand_is_told_as_that(group):
+    old = group.primary()
+    group.times.run(20)
+    old.node.hand_over(next(desk.slot for desk in group.desks if desk is not old))
+    old.node.watched.note_decision()
+    group.times.run(20)
+    assert old.node.watched.history[-1].cause is Cause.DECISION
+
+
 def test_a_view_does_not_end_because_of_what_has_changed_nothing_an_hour_before(group):
     old = group.primary()
     group.times.run(20)
