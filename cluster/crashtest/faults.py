@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from cluster.crashtest.logs import places_of_batches
 from cluster.crashtest.replacing import replace
 from cluster.local import disks
+from cluster.local.group import LOOK_S
 from fusee.log.segment import segment_name
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from cluster.local.group import Group, Replica
 
 REMOVED_S = 60.0
+TAKEN_STORES = "runs-*.db"
 """A replica that a failed disk has ended is gone within this time."""
 
 
@@ -160,11 +162,16 @@ async def restart_in_turn(trouble: Trouble) -> str:
 
 
 async def fail_a_disk(trouble: Trouble) -> str:
-    """EIO from a write or a flush ends a replica; its log is as the next process finds it."""
+    """EIO from a write or a flush of the log ends a replica; its log is as the next process finds
+    it. One of the run store costs that store: the replica takes another one's (C-17)."""
     replica = await trouble.anybody()
+    stores = set(replica.directory.glob(TAKEN_STORES))
     await disks.fail(replica)
     async with asyncio.timeout(REMOVED_S):
-        await replica.process.ended()
+        while replica.process.is_alive:
+            if set(replica.directory.glob(TAKEN_STORES)) - stores:
+                return f"{replica.place.name} has taken another run store"
+            await asyncio.sleep(LOOK_S)
     return f"{replica.place.name} has ended"
 
 

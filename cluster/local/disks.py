@@ -68,7 +68,7 @@ def empty(replica: Replica) -> None:
 async def fail(replica: Replica) -> None:
     """Let the next write or flush of a running replica fail with EIO. Raises `NoFault`.
 
-    Returns when that has happened. Its engine stops then, and its process ends.
+    Returns when that has happened. If it was one of the log, its engine stops and its process ends.
     """
     if shutil.which("strace") is None:
         raise NoFault("no strace on the PATH")
