@@ -17,7 +17,9 @@ PATIENCE_S = 300.0
 BRIEF = ("--kills", "1", "--rate", "10")
 
 
-@pytest.mark.parametrize("place", [[], ["--plain"]], ids=["namespaces", "loopback"])
+@pytest.mark.parametrize(
+    "place", [[], ["--plain", "--size", "5"]], ids=["three in namespaces", "five on loopback"]
+)
 def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     done = run("cluster.local.demo", "--dir", str(tmp_path), *BRIEF, *place)
 
