@@ -213,6 +213,7 @@ def test_raw_writes_are_timed_one_by_one(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.stays("how many batches a run takes")
 def test_the_counters_of_an_engine_see_every_record_and_every_write(tmp_path: Path) -> None:
     steps = 5
 
