@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from cluster.local.group import Group, Replica
 
 REMOVED_S = 60.0
+"""A replica whose write has failed is gone, or has another run store, within this time."""
 TAKEN_STORES = "runs-*.db"
-"""A replica that a failed disk has ended is gone within this time."""
 
 
 class Trouble:

@@ -30,7 +30,7 @@ async def order(ctx: Context, cents: int) -> list[str]:
 
 @pytest.mark.parametrize("is_group", [False, True], ids=["alone", "as a group"])
 @in_loop
-async def test_its_runs_have_their_results_and_go_on_where_they_were(tmp_path, is_group):
+async def test_a_run_that_waits_there_goes_on_with_what_was_recorded(tmp_path, is_group):
     with tarfile.open(Path(__file__).with_name("before_groups.tar.xz")) as archive:
         archive.extractall(tmp_path, filter="data")
     address = f"127.0.0.1:{free_ports(1)[0]}"
