@@ -33,6 +33,9 @@ def use(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if known.fetch.checkpoint.op <= state.whole_op and not is_needed:
         known.fetch = None  # C-7: the log has come after all.
         return
+    if known.fetch.missing is not None and known.fetch.checkpoint.op < known.floor_op:
+        known.fetch = None  # C-17: since it was offered the log has let go of what follows it.
+        return
     checkpoint = in_hand(state)
     if checkpoint is None or not (state.is_normal and may_vouch(state)):
         return
