@@ -1,0 +1,6 @@
+DESCRIPTION = "A store takes the place of a ruined one though the log no longer follows it (C-17)."
+MODULE = "fusee.vr.jumping"
+FRAGMENT = "known.fetch.checkpoint.op < known.floor_op:"
+INSTEAD = "False:"
+LEVEL = "protocol"
+SCENARIO = "no_store_comes_that_the_log_has_left_behind"
