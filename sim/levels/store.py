@@ -14,19 +14,17 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
-from fusee.record.attributes import Attribute, AttributeKind
 from fusee.testing.device import PowerLost
 from fusee.testing.marks import Marks
 from fusee.testing.outcome import SeedOutcome, Verdict
 from fusee.testing.seeds import stream
 from fusee.testing.trace import Trace
 from sim.judging import judge
+from sim.store.changes import RUN_MARKS, change
 from sim.store.world import Broken, Countdown, StoreWorld
 
 if TYPE_CHECKING:
     from random import Random
-
-    from fusee.record.attributes import Changes
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
@@ -34,26 +32,13 @@ NAME: Final = "store"
 FAMILIES: Final = ("crash", "full-disk")
 MARKS: Final = (
     *("crash:between", "crash:inside", "crash:older-commit", "disk:full", "life:closed"),
-    *(
-        "run:continued",
-        "run:deleted",
-        "run:deleted-on-request",
-        "run:described",
-        "run:large",
-        "run:parked",
-        "run:woken",
-    ),
+    "run:deleted",
+    *RUN_MARKS,
 )
 WORK: Final = {"batches": 20, "lives": 3}
 EVENTS_MAX: Final = 1 << 20
 QUEUES_BYTES: Final = (0, 2_000, STORE_QUEUE_BYTES_MAX)
 """What finds no room in the queue is read from the log."""
-HOUR_US: Final = 3_600_000_000
-CHANGES: Final[tuple[Changes, ...]] = (
-    {"Total": Attribute(AttributeKind.NUMBER, 0.5)},
-    {"Total": Attribute(AttributeKind.TEXT, "none"), "Paid": None},
-    {"Total": None, "Paid": Attribute(AttributeKind.BOOL, value=True)},
-)
 
 
 @dataclass(frozen=True)
@@ -95,7 +80,7 @@ class _Run:
         """Let things happen, and look at the store now and then."""
         random = self._random
         for _ in range(min(random.randrange(50, 300), self._options.events_max)):
-            self._change(random)
+            change(self.world.log, random, self.marks)
             if random.random() < 0.3:
                 self.world.commit(is_mark=random.random() < 0.2)
                 self._note("batch", len(self.world.log.batches))
@@ -109,40 +94,6 @@ class _Run:
             if random.random() < 0.02:
                 self._check()
         self._check()
-
-    def _change(self, random: Random) -> None:
-        log, name = self.world.log, f"{random.randrange(12)}"
-        log.now_us += random.choice((0, 0, 1, 1_000_000, HOUR_US))
-        ordinal = random.randint(1, log.ordinals.get(name, 0) + 1)
-        if random.random() < 0.1 and log.may_delete(name, ordinal):
-            log.delete(name, ordinal)
-            self.marks.hit("run:deleted-on-request")
-            return
-        if not log.is_open(name):
-            log.start(name, retention_s=random.choice((0, 1, 7200, 360_000)))
-            return
-        known = log.runs[name, log.ordinals[name]]
-        chance = random.random()
-        if chance < 0.3 and not known.is_parked:
-            log.park(name, random.choice((0, log.now_us + HOUR_US * random.randrange(3))))
-            self.marks.hit("run:parked")
-        elif chance < 0.5:
-            log.close(name)
-        elif chance < 0.6:
-            log.go_on(name, unread=random.randrange(2), retention_s=random.choice((1, 7200)))
-            self.marks.hit("run:continued")
-        elif chance < 0.7:
-            log.inherit(name)
-        elif chance < 0.8:
-            log.describe(name, random.choice(CHANGES))
-            self.marks.hit("run:described")
-        else:
-            if known.is_parked:
-                self.marks.hit("run:woken")
-            size_bytes = random.choice((1, 100, 1500))
-            log.work(name, random.randbytes(size_bytes))
-            if size_bytes > 1000:
-                self.marks.hit("run:large")
 
     def _fault(self, random: Random) -> None:
         chance, without = random.random(), self._options.without

@@ -26,7 +26,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from fusee.base.ids import OpNumber
+    from fusee.engine.fold import StoreState
     from fusee.log.batch import Batch
+    from fusee.store.database import Database
+    from fusee.store.places import Place
 
 APPLY_US = 2_000
 SETTLE_S = 120
@@ -52,19 +55,17 @@ class Countdown:
             raise self._error
 
 
-class StoreWorld:
+class KeptStore:
     """One store, one log, one life after the other. `time` is in microseconds."""
 
-    def __init__(self, queue_bytes_max: int = STORE_QUEUE_BYTES_MAX) -> None:
+    disk: Place
+
+    def __init__(self, queue_bytes_max: int) -> None:
         self._queue_bytes_max = queue_bytes_max
         self.log = RunLog()
-        self.disk = StoreDisk(self._before)
         self.base_op = 0
         """The log has let go of the batches up to here."""
-        self.fault: Callable[[str], None] | None = None
-        """Told each statement of the store; may raise."""
         self.lives = 0
-        self.open()
 
     # ------------------------------------------------------------ lives
 
@@ -73,55 +74,48 @@ class StoreWorld:
         self.lives += 1
         self.scheduler = Scheduler()
         self._loop = HostLoop(self.scheduler, self._on_error, lambda: None)
-        batches = self.log.batches
-        try:
-            database = open_database(self.disk, GROUP_ID, base_op=self.base_op)
-        except DirectoryRefused as error:
-            raise Broken(str(error)) from error
-        op = database.state.applied_op
-        if op < self.base_op:
-            raise Broken(f"the store is at batch {op}, the log begins behind {self.base_op}")
-        if why := doubt(database.state, batches[op - 1].hash if op else None):
-            raise Broken(why)
+        database = self._open_database(self.disk)
         self.keeper = Keeper(
             database,
-            Reader(self.disk.connect(), database.state),
+            Reader(self.disk.connect(), database.state, self.disk.condemn),
             loop=self._loop,
             wake=self._loop.call_soon_threadsafe,
             clock=self,
             run_aside=lambda work, name: SimAside(self.scheduler, APPLY_US, work),
             read=self._read,
             on_savepoint=self._let_go,
+            at_mark=self._at_mark,
         )
         self.keeper.queue_bytes_max = self._queue_bytes_max
-        self.keeper.feed(batches[op:])
+        self.keeper.feed(self.log.batches[database.state.applied_op :])
 
-    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
-        """End a life at once, and begin another."""
-        self.fault = None
-        self._loop.halt()
-        self.disk.crash(choose)
-        self.open()
+    def _open_database(self, place: Place) -> Database:
+        """Open a store that must go on where the log begins, or later."""
+        try:
+            database = open_database(place, GROUP_ID, base_op=self.base_op)
+        except DirectoryRefused as error:
+            raise Broken(str(error)) from error
+        op = database.state.applied_op
+        if op < self.base_op:
+            raise Broken(f"the store is at batch {op}, the log begins behind {self.base_op}")
+        if why := doubt(database.state, self.log.batches[op - 1].hash if op else None):
+            raise Broken(why)
+        return database
 
-    def close(self) -> None:
-        """End a life in order, and begin another."""
-        self.fault = None
-        with _quietly():
-            self.keeper.close()
-        self.disk.close()
-        self.open()
+    def heal(self) -> None:
+        """From here on nothing goes wrong."""
+        raise NotImplementedError
 
     def _let_go(self, op: OpNumber, batch_hash: bytes) -> None:
         """RS-5: the store has made this durable, so the log need not keep it."""
         self.base_op = op
 
+    def _at_mark(self, state: StoreState) -> None:
+        """The store stands at a mark of the log."""
+
     def _read(self, from_op: OpNumber, bytes_max: int) -> Sequence[Batch]:
         assert from_op > self.base_op, "the log has let go of it"
         return self.log.batches[from_op - 1 : from_op + 3]
-
-    def _before(self, statement: str) -> None:
-        if self.fault is not None:
-            self.fault(statement)
 
     def _on_error(self, context: dict[str, Any]) -> None:
         raise Broken(f"{context.get('message')}: {context.get('exception')!r}")
@@ -140,7 +134,7 @@ class StoreWorld:
         """Let time pass."""
         end_us = self.scheduler.now_us + time_us
         self.scheduler.at(end_us, lambda: None)
-        with _quietly():
+        with quietly():
             while self.scheduler.now_us < end_us:
                 self.scheduler.run_next()
 
@@ -156,7 +150,7 @@ class StoreWorld:
 
     def settle(self) -> None:
         """Let the store catch up with the log."""
-        self.fault = None
+        self.heal()
         for _ in range(SETTLE_S):
             if self.keeper.index.applied_op == len(self.log.batches):
                 return
@@ -181,8 +175,44 @@ class StoreWorld:
             raise Broken("a store that is built at once has another content")
 
 
+class StoreWorld(KeptStore):
+    """Its disk keeps what SQLite promises: faults come between statements."""
+
+    disk: StoreDisk
+
+    def __init__(self, queue_bytes_max: int = STORE_QUEUE_BYTES_MAX) -> None:
+        super().__init__(queue_bytes_max)
+        self.disk = StoreDisk(self._before)
+        self.fault: Callable[[str], None] | None = None
+        """Told each statement of the store; may raise."""
+        self.open()
+
+    def heal(self) -> None:
+        """Let all statements pass."""
+        self.fault = None
+
+    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
+        """End a life at once, and begin another."""
+        self.heal()
+        self._loop.halt()
+        self.disk.crash(choose)
+        self.open()
+
+    def close(self) -> None:
+        """End a life in order, and begin another."""
+        self.heal()
+        with quietly():
+            self.keeper.close()
+        self.disk.close()
+        self.open()
+
+    def _before(self, statement: str) -> None:
+        if self.fault is not None:
+            self.fault(statement)
+
+
 @contextmanager
-def _quietly() -> Generator[None]:
+def quietly() -> Generator[None]:
     """A store that fails says so in the log, which nobody reads here."""
     logger = logging.getLogger("fusee")
     before, logger.disabled = logger.disabled, True
