@@ -29,7 +29,8 @@ from fusee.search.expressions import All, IsNull
 from fusee.search.parser import parse
 from fusee.search.resolve import resolve
 from fusee.search.words import bad
-from fusee.store.rows import check_row, is_damage, one_moment
+from fusee.store.failures import is_damage
+from fusee.store.rows import check_row, one_moment
 from fusee.store.statements import (
     HELD_RUNS,
     STATUSES,

@@ -14,7 +14,6 @@ All methods belong to the owner's thread.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
@@ -31,6 +30,7 @@ from fusee.base.limits import (
 from fusee.engine.fold import no_pause
 from fusee.log.batch import BatchKind
 from fusee.sdk.logs import logger
+from fusee.store.failures import judged
 from fusee.store.pace import Lag, pace_s
 
 if TYPE_CHECKING:
@@ -57,15 +57,6 @@ HASTE_BYTES = 16 * MIB
 CLOSE_S_MAX = 10.0
 
 Then = Callable[["BaseException | None"], object]
-
-
-def _may_pass(error: sqlite3.Error) -> bool:
-    """Whether a failed transaction may be tried again: a full disk is, a failing one is not.
-
-    After a failed flush nobody knows what the disk holds, and the next one would succeed.
-    """
-    code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_FULL)
-    return isinstance(error, sqlite3.OperationalError) and code & 0xFF != sqlite3.SQLITE_IOERR
 
 
 class _Done(NamedTuple):
@@ -326,7 +317,7 @@ class Keeper:
                         self._at_mark(self._database.state)
                     scrub()
             except BaseException as raised:
-                error = raised
+                error = judged(raised)
             if is_last:
                 self.index.close()
                 self._database.close()
@@ -376,8 +367,6 @@ class Keeper:
         self._put_back(done.batches)
         error = done.error
         assert error is not None
-        if isinstance(error, sqlite3.Error) and not _may_pass(error):
-            error = RunStoreDamaged(f"the run store cannot be written: {error}")
         self.index.note(error)  # One that is written no more is made up for, too (C-17).
         if type(self.failure) is not type(error):
             LOGGER.error(

@@ -19,7 +19,8 @@ from fusee.engine.index import Due, StoredRun
 from fusee.engine.retention import GoneRow
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
-from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, is_damage, read_journals
+from fusee.store.failures import is_damage
+from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence

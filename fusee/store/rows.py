@@ -85,9 +85,6 @@ PAGE = "SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?"
 """Whole rows in the order in which their runs began."""
 ENOUGH_BYTES = 8 * MIB
 """A journal may have 256 MiB, and who goes through all runs asks for hundreds at a time."""
-_DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
-_OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
-"""What is said of a value that damage has made another type of. Neither has a code of its own."""
 _LATEST_US = (1 << 63) - 1
 
 _grown_of = attrgetter(*_GROWS)
@@ -272,11 +269,3 @@ def check_row(row: RunRow | GoneRow, checksum: int) -> int:
     if checksum_of(digest) != checksum:
         raise RunStoreDamaged(f"a row of the run store is damaged: {row}")
     return digest
-
-
-def is_damage(error: BaseException) -> bool:
-    """Whether the file is at fault. A failing disk or a lack of descriptors may hide a good one."""
-    if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_OF_NO_TYPE):
-        return True
-    code = getattr(error, "sqlite_errorcode", 0) & 0xFF
-    return isinstance(error, RunStoreDamaged) or code in _DAMAGE

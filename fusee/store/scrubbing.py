@@ -15,8 +15,9 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import MIB
 from fusee.engine.fold import paced
 from fusee.sdk.logs import logger
+from fusee.store.failures import is_damage
 from fusee.store.indexes import check_attributes, check_indexed
-from fusee.store.rows import PAGE, is_damage, journals_of, read_all_gone
+from fusee.store.rows import PAGE, journals_of, read_all_gone
 
 if TYPE_CHECKING:
     from collections.abc import Callable

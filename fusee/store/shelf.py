@@ -21,7 +21,7 @@ from fusee.base.limits import KIB, MIB, STORAGE_RESERVE_BYTES, WIRE_FRAME_BYTES_
 from fusee.log.superblock import Checkpoint
 from fusee.sdk.logs import logger
 from fusee.store.export import Builder, content_id, read_chunks
-from fusee.store.rows import is_damage
+from fusee.store.failures import is_damage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

@@ -16,10 +16,10 @@ from fusee.engine.fold import no_pause
 from fusee.engine.run import records_of
 from fusee.engine.table import RunTable
 from fusee.record.attributes import Attribute, AttributeKind
+from fusee.store.failures import is_damage
 from fusee.store.indexes import INDEXES
 from fusee.store.opening import open_database
 from fusee.store.reader import Reader
-from fusee.store.rows import is_damage
 from fusee.store.scrubbing import Scrubbing
 from fusee.testing.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog

@@ -1,0 +1,33 @@
+"""What an error of SQLite means for a run store: damage, a disk that fails, or one that is full."""
+
+from __future__ import annotations
+
+import sqlite3
+
+from fusee.base.errors import RunStoreDamaged
+
+_DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
+_OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
+"""What is said of a value that damage has made another type of. Neither has a code of its own."""
+
+
+def is_damage(error: BaseException) -> bool:
+    """Whether the file is at fault. A failing disk or a lack of descriptors may hide a good one."""
+    if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_OF_NO_TYPE):
+        return True
+    code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+    return isinstance(error, RunStoreDamaged) or code in _DAMAGE
+
+
+def judged(error: BaseException) -> BaseException:
+    """Return `RunStoreDamaged` for a transaction that must not be tried again, else its error.
+
+    A full disk may pass. After a failed flush nobody knows what the disk holds, and the next one
+    would succeed.
+    """
+    if not isinstance(error, sqlite3.Error):
+        return error
+    code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_FULL)
+    if isinstance(error, sqlite3.OperationalError) and code & 0xFF != sqlite3.SQLITE_IOERR:
+        return error
+    return RunStoreDamaged(f"the run store cannot be written: {error}")
