@@ -30,7 +30,7 @@ from fusee.engine.fold import (
 )
 from fusee.engine.retention import GoneRow
 from fusee.log.superblock import Checkpoint
-from fusee.store.opening import create_database, read_state
+from fusee.store.opening import create_database, read_state, set_journal
 from fusee.store.rows import PAGE, journals_of, read_all_gone, write_gone, write_runs
 from fusee.store.schema import SCHEMA_VERSION
 
@@ -125,9 +125,9 @@ class Builder:
         if (chunk.state is None) is (self._database is None):
             raise RunStoreDamaged("the chunks of a run store come in another order")
         if chunk.state is not None:
-            self._database = create_database(self._place.connect(), chunk.state)
             # Nobody misses a half-made store, so it is written once, and flushed at its end.
-            self._database.connection.execute("PRAGMA journal_mode = OFF")
+            # It never has a WAL: SQLite does not flush the removal of one (RS-28).
+            self._database = create_database(self._place.connect(), chunk.state, has_wal=False)
             self._database.connection.execute("PRAGMA synchronous = OFF")
         assert self._database is not None
         connection = self._database.connection
@@ -167,5 +167,5 @@ class Builder:
             content=(self._content % DIGEST_SPACE).to_bytes(DIGEST_BYTES),
         )
         database.apply((), is_savepoint=True)
-        database.connection.execute("PRAGMA journal_mode = WAL")
+        set_journal(database.connection, "WAL")
         return database

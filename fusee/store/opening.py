@@ -118,15 +118,23 @@ def _file_op(connection: sqlite3.Connection) -> int:
     return op
 
 
-def create_database(connection: sqlite3.Connection, state: StoreState) -> Database:
-    """Make the tables of a new database."""
-    connection.execute("PRAGMA journal_mode = WAL")
+def create_database(
+    connection: sqlite3.Connection, state: StoreState, *, has_wal: bool = True
+) -> Database:
+    """Make the tables of a new database. Without a WAL a crash leaves one that is of no use."""
+    set_journal(connection, "WAL" if has_wal else "OFF")
     connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
     # In one transaction: a database without its version is one that a crash left half made.
     connection.executescript(f"BEGIN; {TABLES} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT")
     database = Database(connection, state)
     database.apply((), is_savepoint=True)
     return database
+
+
+def set_journal(connection: sqlite3.Connection, mode: str) -> None:
+    """Let a database have another kind of journal. Raises `sqlite3.Error`."""
+    # SQLite answers first and writes then: who does not read to the end hears of no failure.
+    connection.execute(f"PRAGMA journal_mode = {mode}").fetchall()
 
 
 def _check(connection: sqlite3.Connection, group_id: bytes, base_op: int) -> StoreState:
