@@ -84,6 +84,9 @@ class CopiedPlace:
     def condemn(self) -> None:
         """Its owner will find out."""
 
+    def renew_wal(self) -> None:
+        """Nobody counts on a copy."""
+
 
 def _copied(path: Path) -> sqlite3.Connection:
     """Return a connection to a copy whose files have no names any more: nothing is left behind."""

@@ -318,6 +318,8 @@ class Keeper:
                     scrub()
             except BaseException as raised:
                 error = judged(raised)
+                # One that is written no more is made up for, too (C-17). Before it closes: RS-29.
+                self.index.note(error)
             if is_last:
                 self.index.close()
                 self._database.close()
@@ -367,7 +369,6 @@ class Keeper:
         self._put_back(done.batches)
         error = done.error
         assert error is not None
-        self.index.note(error)  # One that is written no more is made up for, too (C-17).
         if type(self.failure) is not type(error):
             LOGGER.error(
                 "the run store falls behind, the log keeps what it lacks: %s", error, exc_info=error

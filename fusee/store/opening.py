@@ -41,7 +41,7 @@ def open_database(place: Place, group_id: bytes, *, base_op: int, doubt: str = "
     """
     try:
         return _open(place, group_id, base_op, doubt)
-    except sqlite3.OperationalError as error:
+    except (sqlite3.OperationalError, OSError) as error:
         # A full disk, a lack of descriptors: the database may be a good one.
         raise DirectoryRefused(
             f"{place.name} cannot be opened: {error}. See to the disk, its free space and what"
@@ -85,6 +85,8 @@ def _lacks_tables(error: sqlite3.Error) -> bool:
 
 
 def _open_as_it_is(place: Place, group_id: bytes, base_op: int) -> Database:
+    if place.is_condemned:
+        place.renew_wal()
     _check_file(place)
     connection = place.connect()
     try:
@@ -159,7 +161,7 @@ def read_state(connection: sqlite3.Connection) -> StoreState:
         raise _Refused("it does not say where it is")
     try:
         state = _decode_state(found[0])
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, TypeError) as error:
         raise _Refused(f"what it says of itself is damaged ({error})") from None
     if checksum_of(digest_of(state)) != found[1]:
         raise _Refused("what it says of itself is damaged")

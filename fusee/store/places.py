@@ -15,16 +15,18 @@ What they are set to, and why:
 from __future__ import annotations
 
 import os
+import shutil
 import sqlite3
 import sys
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.directory import sync_directory
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Generator, Iterator
+    from contextlib import AbstractContextManager
     from pathlib import Path
 
 SQLITE_MIN = (3, 37)
@@ -91,6 +93,10 @@ class Place(Protocol):
         """Remember that the database is damaged, for whoever opens it next (RS-13)."""
         ...
 
+    def renew_wal(self) -> None:
+        """Make durable what can be read of the WAL (RS-29). Nothing has it open."""
+        ...
+
 
 class FilePlace:
     """A file in the directory of an engine, which is locked."""
@@ -110,39 +116,60 @@ class FilePlace:
         if self.is_empty:
             os.close(os.open(self._path, os.O_CREAT | os.O_WRONLY, 0o600))
             sync_directory(self._directory)
-        return _connect(self.name)
+        connection = _connect(self.name)
+        connection.around_close = self._sparing_the_file
+        return connection
+
+    @contextmanager
+    def _sparing_the_file(self) -> Generator[None]:
+        """RS-29: the last connection copies the WAL into the file, unless it may not write."""
+        with ExitStack() as last:
+            with suppress(sqlite3.Error, OSError):
+                if self.is_condemned:
+                    last.enter_context(self._reading("mode=ro")).execute("PRAGMA user_version")
+            yield
+
+    def _reading(self, how: str) -> closing[sqlite3.Connection]:
+        return closing(sqlite3.connect(f"{self._path.absolute().as_uri()}?{how}", uri=True))
 
     def peek(self) -> Iterator[sqlite3.Connection]:
         """Read the file. Any other connection would write the WAL into it when it is closed."""
-        if self.is_empty or not self._path.with_name(self._path.name + "-wal").exists():
+        if self.is_empty or not self._side("-wal").exists():
             return
         for how in ("immutable=1", "mode=ro"):
-            with closing(
-                sqlite3.connect(f"{self._path.absolute().as_uri()}?{how}", uri=True)
-            ) as connection:
+            with self._reading(how) as connection:
                 yield connection
 
     def set_aside(self) -> None:
         """Rename the file and what SQLite keeps beside it."""
         for side in _SIDES:
-            path = self._path.with_name(self._path.name + side)
-            if path.exists():
-                path.replace(self._path.with_name(self._path.name + OLD + side))
+            if self._side(side).exists():
+                self._side(side).replace(self._side(OLD + side))
         sync_directory(self._directory)
 
     @property
     def is_condemned(self) -> bool:
         """Whether there is a mark beside the file."""
-        return self._mark.exists()
+        return self._side(_DAMAGED).exists()
 
     def condemn(self) -> None:
         """Put a mark beside the file. Where the disk takes none, the next one finds the damage."""
         with suppress(OSError):
-            self._mark.touch(mode=0o600)
+            self._side(_DAMAGED).touch(mode=0o600)
 
-    @property
-    def _mark(self) -> Path:
-        return self._path.with_name(self._path.name + _DAMAGED)
+    def renew_wal(self) -> None:
+        """Write the WAL anew: the cache may show pages that a failed flush has left unwritten."""
+        wal, new = self._side("-wal"), self._side("-wal.new")
+        if not wal.exists():
+            return
+        shutil.copy(wal, new)
+        with new.open("rb") as file:
+            os.fsync(file.fileno())
+        new.replace(wal)
+        sync_directory(self._directory)
+
+    def _side(self, ending: str) -> Path:
+        return self._path.with_name(self._path.name + ending)
 
 
 class MemoryPlace:
@@ -177,6 +204,9 @@ class MemoryPlace:
     def condemn(self) -> None:
         """It ends with the process."""
 
+    def renew_wal(self) -> None:
+        """There is no WAL."""
+
 
 class Connection(sqlite3.Connection):
     """Closes itself when nobody has it any more, as after an engine that could not close.
@@ -184,12 +214,21 @@ class Connection(sqlite3.Connection):
     So does its base. But that warns of it from Python 3.13 on, where no warning helps anybody.
     """
 
+    around_close: Callable[[], AbstractContextManager[None]] = nullcontext
+    """What its place does around its end."""
+
+    def close(self) -> None:
+        """Let go of the database."""
+        around, self.around_close = self.around_close, nullcontext
+        with around():
+            super().close()
+
     def __del__(self) -> None:
         with suppress(sqlite3.ProgrammingError):  # It was never opened.
             self.close()
 
 
-def _connect(name: str) -> sqlite3.Connection:
+def _connect(name: str) -> Connection:
     if sqlite3.sqlite_version_info < SQLITE_MIN:
         raise DirectoryRefused(
             f"{name} needs SQLite {'.'.join(map(str, SQLITE_MIN))} or later, and this Python"

@@ -2,7 +2,7 @@
 
 A crash leaves the database as some commit left it: the last savepoint, or any commit after it,
 whole. Which one is the choice of whoever lets it crash. That SQLite keeps this promise on a real
-disk is seen by `tests/store/test_kills.py`.
+disk is seen by `tests/store/test_kills.py`, and on one that fails by `sim/files`.
 """
 
 from __future__ import annotations
@@ -62,6 +62,9 @@ class StoreDisk:
     def condemn(self) -> None:
         """Remember that the database is damaged."""
         self.is_condemned = True
+
+    def renew_wal(self) -> None:
+        """There is no WAL."""
 
     def set_back(self, earlier: StoreDisk) -> None:
         """Hold what the last commit has left on another disk."""
