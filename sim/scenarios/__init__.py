@@ -3,7 +3,8 @@
 Each module here has a docstring that says the claim and a function `play`. Its parameter
 says what it is played on: `Play` (an application over an engine), `RolePlay` (over the engines of
 a group), `ClusterPlay` (whole replicas), `GroupPlay` (their protocol), `LogPlay` (a lone log over a
-disk), `MemberPlay` (the log of a replica) or `StorePlay` (a run store beside its log).
+disk), `MemberPlay` (the log of a replica), `StorePlay` (a run store beside its log) or `FilePlay`
+(the same on files).
 
     python -m sim.scenarios NAME [--bug NAME]
 
@@ -23,6 +24,7 @@ MACHINERY = {
     "checkpoint_play",
     "cluster_play",
     "epoch_play",
+    "file_play",
     "group_play",
     "hurt_play",
     "log_play",

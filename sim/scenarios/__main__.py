@@ -16,6 +16,7 @@ import sim.bugs
 import sim.hook
 import sim.scenarios
 from sim.ending import ended, leave_at_once
+from sim.lacking import NotHere
 
 KEPT, BROKEN, USAGE = 0, 1, 2
 
@@ -48,6 +49,8 @@ def main() -> int:
         except sim.scenarios.ScenarioFailed as failed:
             broken += 1
             print(f"{name}: broken\n  {failed}", flush=True)
+        except NotHere as lacking:
+            print(f"{name}: not played\n  {lacking}", flush=True)
         except BaseException as error:
             broken += 1
             print(f"{name}: broken\n  {type(error).__name__}: {error}", flush=True)

@@ -14,6 +14,8 @@ import sim.levels
 import sim.scenarios
 from sim.bugs import Bug
 from sim.bugtable import Row, notice, play_scenario, table, verdict_of
+from sim.files import vfs
+from tests.support.lacking import skipped_if_not_here
 
 BUGS = sim.bugs.names()
 CHECKERS = sim.bugs.names(checkers=True)
@@ -139,6 +141,9 @@ def test_a_bug_counts_as_caught_only_by_all_that_was_tried():
 @pytest.mark.parametrize("name", BUGS)
 def test_every_bug_is_caught_by_its_scenario(name):
     bug = sim.bugs.load(name)
+    if bug.level == "files":
+        with skipped_if_not_here():
+            vfs.check()
 
     assert play_scenario(bug.scenario, name) == "caught"
 

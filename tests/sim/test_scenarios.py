@@ -9,6 +9,7 @@ from sim.scenarios import ScenarioFailed
 from sim.scenarios.log_play import LogPlay
 from sim.scenarios.play import Play
 from sim.scenarios.results_are_recorded_before_they_are_used import Chain
+from tests.support.lacking import skipped_if_not_here
 
 STAYS = {"overdue_timers_fire_in_order": pytest.mark.stays("how soon a run goes on")}
 NAMES = [pytest.param(name, marks=STAYS.get(name, ())) for name in sim.scenarios.names()]
@@ -16,7 +17,8 @@ NAMES = [pytest.param(name, marks=STAYS.get(name, ())) for name in sim.scenarios
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_promise_is_kept(name):
-    sim.scenarios.run(name)
+    with skipped_if_not_here():
+        sim.scenarios.run(name)
 
 
 def test_a_moment_that_never_comes_is_an_error():

@@ -1,0 +1,8 @@
+DESCRIPTION = (
+    "Behind a failed flush the next process goes on with the WAL as the cache shows it (RS-29)."
+)
+MODULE = "fusee.store.opening"
+FRAGMENT = "place.renew_wal()"
+INSTEAD = "pass"
+LEVEL = "files"
+SCENARIO = "no_savepoint_stands_on_what_a_flush_has_lost"

@@ -1,0 +1,199 @@
+"""A directory whose files are real, and whose page cache and disk are a model beside them.
+
+    a write     is in the file at once, and durable behind a flush of that file
+    a flush     that fails is not tried again: some writes are lost, and the next one succeeds.
+                The cache may go on to show them (ext4, XFS), or not (Btrfs; any, short of memory)
+    a name      that is new is durable with its file; one that was removed may come back until
+                the next file is made and flushed
+
+What SQLite does not write, such as chunks, is never flushed. A process ends by `halt`, at any
+operation: what it does from then on is done to a directory that nobody looks at again.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sqlite3
+import tempfile
+import weakref
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from sim.files import vfs
+from sim.files.cached import EVERYTHING, NOTHING, CachedFile, Loss
+from sim.files.vfs import OK
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from random import Random
+
+_CODES: Final = {
+    "read": sqlite3.SQLITE_IOERR_READ,
+    "write": sqlite3.SQLITE_IOERR_WRITE,
+    "truncate": sqlite3.SQLITE_IOERR_TRUNCATE,
+    "sync": sqlite3.SQLITE_IOERR_FSYNC,
+    "delete": sqlite3.SQLITE_IOERR_DELETE,
+}
+OPERATIONS: Final = tuple(_CODES)
+
+
+class Remains(NamedTuple):
+    """What the next process finds."""
+
+    seen: dict[str, bytes]
+    files: dict[str, CachedFile]
+    removed: dict[str, CachedFile]
+
+
+NEW: Final = Remains({}, {}, {})
+
+
+def _sound(operation: str, name: str) -> bool:
+    return False
+
+
+class Volume:
+    """Implements `vfs.Disk` for one process."""
+
+    def __init__(self, random: Random, remains: Remains = NEW) -> None:
+        vfs.check()
+        self.directory = Path(tempfile.mkdtemp(prefix="fusee-sim-")).resolve()
+        self.fails: Callable[[str, str], bool] = _sound
+        """Is asked before each operation, with the name of its file; may call `halt`."""
+        self.is_full = False
+        self.flush_loss = EVERYTHING
+        self.shows_lost_writes = True
+        """What a flush that fails leaves on the disk, and in the cache."""
+        self.remains: Remains | None = None
+        """Set when the process has ended."""
+        self._random = random
+        self._files, self._removed = dict(remains.files), dict(remains.removed)
+        self._held: dict[str, int] = {}
+        """A descriptor of each file, so that no other gets its inode: a new name shows by that."""
+        self.close = weakref.finalize(self, _remove, self.directory, self._held)
+        vfs.mount(self.directory, weakref.proxy(self))
+        for name, content in remains.seen.items():
+            (self.directory / name).parent.mkdir(exist_ok=True)
+            (self.directory / name).write_bytes(content)
+        self._held.update({name: os.open(self.directory / name, os.O_PATH) for name in self._files})
+
+    def heal(self) -> None:
+        """Let all operations succeed."""
+        self.fails, self.is_full = _sound, False
+
+    def step(self, name: str) -> None:
+        """Something was done without SQLite: the process may end here, too."""
+        if self.remains is None:
+            self.fails("step", name)
+
+    # ------------------------------------------------------------ what SQLite does
+
+    def read(self, path: Path) -> int:
+        """Let a read pass or fail."""
+        return self._code("read", path)
+
+    def write(self, path: Path, offset: int, data: bytes) -> tuple[int, int]:
+        """Take a write, or its beginning."""
+        code, done_bytes = self._code("write", path), len(data)
+        if code:
+            done_bytes = self._random.randrange(len(data))
+        elif self.is_full and (size_bytes := path.stat().st_size) < offset + len(data):
+            code, done_bytes = sqlite3.SQLITE_FULL, max(0, size_bytes - offset)
+        if done_bytes and self.remains is None:
+            self._files[path.name] = self._file(path).written(offset, data[:done_bytes])
+        return code, done_bytes
+
+    def truncate(self, path: Path, size_bytes: int) -> int:
+        """Take another size."""
+        code = self._code("truncate", path)
+        if not code and self.remains is None:
+            self._files[path.name] = self._file(path).truncated(size_bytes)
+        return code
+
+    def sync(self, path: Path) -> int:
+        """Make a file durable, or lose some of it."""
+        code = self._code("sync", path)
+        if self.remains is not None:
+            return code
+        file = self._file(path)
+        left = file.flushed(self.flush_loss if code else NOTHING, self._random)
+        self._files[path.name] = left
+        if code and not self.shows_lost_writes:
+            with path.open("r+b") as cached:
+                cached.write(left.durable.ljust(path.stat().st_size, b"\0"))
+        if not code and not file.is_named:
+            self._look()
+            self._files[path.name] = left._replace(is_named=True)
+            self._removed.clear()
+        return code
+
+    def delete(self, path: Path) -> int:
+        """Let a file be removed, or not."""
+        return self._code("delete", path)
+
+    def _code(self, operation: str, path: Path) -> int:
+        has_failed = self.remains is None and self.fails(operation, path.name)
+        return _CODES[operation] if has_failed else OK
+
+    def _file(self, path: Path) -> CachedFile:
+        held = self._held.get(path.name)
+        if held is not None and not os.path.samestat(os.fstat(held), path.stat()):
+            self._look()
+        if path.name not in self._held:
+            self._held[path.name] = os.open(path, os.O_PATH)
+            self._files[path.name] = CachedFile()
+        return self._files[path.name]
+
+    def _look(self) -> None:
+        """Learn which files were renamed or removed."""
+        names = {entry.inode(): entry.name for entry in os.scandir(self.directory)}
+        for name, held in list(self._held.items()):
+            now = names.get(os.fstat(held).st_ino)
+            if now == name:
+                continue
+            os.close(self._held.pop(name))
+            file = self._files.pop(name)
+            path = self.directory / name
+            if path.exists() and path.stat().st_size:
+                # Another was put in its place, and not by SQLite: whoever does so has flushed it.
+                self._held[name] = os.open(path, os.O_PATH)
+                self._files[name] = CachedFile(path.read_bytes(), is_named=True)
+            elif now is None and file.is_named:  # One that was set aside is never read again.
+                self._removed[name] = file
+
+    # ------------------------------------------------------------ how a process ends
+
+    def left_by(self, loss: Loss | None) -> Remains:
+        """Return what a power cut would leave now; without a `loss`, the end of the process."""
+        self._look()
+        seen = {
+            str(path.relative_to(self.directory)): path.read_bytes()
+            for path in sorted(self.directory.rglob("*"))
+            if path.is_file()
+        }
+        if loss is None:
+            return Remains(seen, dict(self._files), dict(self._removed))
+        random, files = self._random, {}
+        for name, content in seen.items():
+            file = self._files.get(name) or CachedFile().written(0, content)
+            if file.is_named or random.random() >= loss.writes:
+                files[name] = file
+        for name, file in self._removed.items():
+            if name not in files and random.random() < loss.writes:
+                files[name] = file
+        left = {name: file.flushed(loss, random).durable for name, file in files.items()}
+        known = [name for name in left if name in self._files or name in self._removed]
+        return Remains(left, {name: CachedFile(left[name], is_named=True) for name in known}, {})
+
+    def halt(self, loss: Loss | None) -> None:
+        """End the process here, unless it has ended."""
+        if self.remains is None:
+            self.remains = self.left_by(loss)
+
+
+def _remove(directory: Path, held: dict[str, int]) -> None:
+    vfs.unmount(directory)
+    for descriptor in held.values():
+        os.close(descriptor)
+    shutil.rmtree(directory)

@@ -1,0 +1,22 @@
+"""RS-29: a flush fails, and the cache shows the next process what is on no disk."""
+
+from __future__ import annotations
+
+from sim.files.cached import EVERYTHING
+from sim.scenarios.file_play import FilePlay
+
+
+def play(play: FilePlay) -> None:
+    play.open()
+    play.work(is_saved=True)
+    play.work(is_saved=False)
+    play.at("sync", "-wal")
+    play.work(is_saved=True)
+    assert play.keeper.failure is not None
+    play.restart()
+    saved_op = play.base_op
+    play.at("write", ".db")  # So the savepoint is in the WAL alone.
+    play.work(is_saved=True)
+    assert play.base_op > saved_op
+
+    play.check_cut(EVERYTHING)
