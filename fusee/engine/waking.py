@@ -69,8 +69,8 @@ class Waking:
             run = self._core.table.find(first.workflow_id, first.ordinal)
         else:
             run = self._untimed.popleft()
-        if not isinstance(run, Run) or not run.is_open:
-            return
+        if not isinstance(run, Run) or not run.is_open or run.is_parked:
+            return  # One that has parked since has a timer of its own, and may have left memory.
         if run.program is None and run.held is None:
             self._core.queue(run)
         if is_coming(run):
