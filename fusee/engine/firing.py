@@ -21,10 +21,10 @@ def fire_timers(core: Core, timers_max: int) -> None:
         key = core.timers.pop_due(now_us)
         if key is None:
             break
+        if core.waking is not None and core.waking.withholds(key):
+            continue
         if key.position == LOOK_POSITION:
             core.parking.look_ahead()
-            continue
-        if core.waking is not None and core.waking.withholds(key):
             continue
         if key.position == PARKED_POSITION:
             core.parking.is_due(key)

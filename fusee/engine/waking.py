@@ -15,6 +15,7 @@ from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING
 
 from fusee.engine.run import Run
+from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -97,9 +98,13 @@ class Waking:
         core, withheld, first = self._core, self._withheld, self._first()
         while withheld and (first is None or withheld[0] <= first):
             key = heappop(withheld)
-            run = core.table.find(key.workflow_id, key.ordinal)
-            if isinstance(run, Run) and run.timers.get(key.position) == key:
+            # Of parked runs it is asked when there is room for them (PK-6).
+            if key.position in (PARKED_POSITION, LOOK_POSITION) or self._is_armed(key):
                 core.timers.add(key)
+
+    def _is_armed(self, key: TimerKey) -> bool:
+        run = self._core.table.find(key.workflow_id, key.ordinal)
+        return isinstance(run, Run) and run.timers.get(key.position) == key
 
 
 def is_coming(run: Run) -> bool:

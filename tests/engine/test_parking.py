@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from fusee.embed.stored import Stored
 from fusee.engine.dues import Dues
+from fusee.engine.firing import fire_timers
 from fusee.engine.waking import Waking
-from fusee.record.kinds import Started
+from fusee.record.kinds import OpKind, Scheduled, Started
 from fusee.store.opening import open_database
 from fusee.testing.store_disk import StoreDisk
 from sim.scenarios.role_group import Group, Seat
@@ -56,3 +57,27 @@ def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
     waking.go_on()
 
     assert not core.ready
+
+
+def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_store():
+    log = RunLog()
+    log.start("awake")
+    log.add("awake", Scheduled(1, OpKind.SLEEP, "sleep", 1, due_us=1))
+    for number in range(30):
+        log.start(f"parked {number}")
+        log.park(f"parked {number}", due_us=2 + number)
+    core = core_of(Seat(Group(), 0), stored_with(log).recovery.table)
+    core.parking.window_runs_max = 10
+    awake, dues = core.table.open_run("awake", 1), Dues()
+    dues.begin([awake])
+    dues.read(10)
+    waking = core.waking = Waking(core, dues)
+    core.parking.begin()
+    waking.go_on()
+    fire_timers(core, 100)
+
+    awake.queued = False  # It is back.
+    waking.go_on()
+
+    assert core.table.open_runs() == [awake]
+    assert len([key for key in core.timers.live if key.workflow_id]) == 10
