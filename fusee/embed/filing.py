@@ -91,6 +91,7 @@ class Filing:
         self._timer: asyncio.TimerHandle | None = None
         self._is_closed = False
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
+        marking.look(store.fed_bytes, store.marked_bytes)  # Nothing may be written for days.
 
     def _work(self, work: Callable[[], None], name: str) -> Aside:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()

@@ -74,3 +74,16 @@ def test_a_run_that_continues_another_is_kept_for_as_long_as_its_workflow_says()
         assert await run.result() == "of value"
 
     Simulator([kept], seed=1).run(scenario)
+
+
+def test_an_engine_that_opens_deletes_what_is_over_though_nothing_is_written() -> None:
+    async def scenario(sim: Simulator) -> None:
+        await sim.engine.run(short_lived, "a")
+        await sim.advance("5m")
+        await sim.crash()
+
+        await sim.advance("2h")
+
+        assert (await sim.engine.start(short_lived, "a")).ordinal == 2
+
+    Simulator([short_lived], seed=1).run(scenario)
