@@ -143,10 +143,12 @@ class Machine:
         history = self.history
         if history is not None and not self._matches(position, OpKind.SEARCH, ""):
             return False
-        self.position = position
         if history is None or position > history.position_last:
+            if not self._has_room(position, 0):
+                return False
             self.out.append(Described(position, self.now_us, changes))
             self.marks = DESCRIBES
+        self.position = position
         return True
 
     def recorded_due_us(self, position: int) -> int:

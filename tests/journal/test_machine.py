@@ -140,6 +140,10 @@ def test_a_journal_that_is_full_takes_no_call_more() -> None:
     machine.position = OPERATIONS_MAX
     assert machine.draw(OpKind.NOW, b"t") is None
     assert "return ctx.continue_as_new(...)" in str(machine.mismatch)
+    machine = live()
+    machine.position = OPERATIONS_MAX
+    assert not machine.describe({"Total": None})
+    assert (machine.position, machine.out) == (OPERATIONS_MAX, [])
 
 
 def test_a_journal_takes_so_many_bytes_and_no_call_that_would_pass_them() -> None:
