@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from fusee import Context, workflow
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, KIB, OPERATIONS_ENOUGH, OPERATIONS_MAX
+from fusee.testing import Simulator
 from tests.support.aio import in_loop
 from tests.support.worlds import opened
 
@@ -61,3 +64,25 @@ async def test_a_run_that_never_continues_is_held_and_told_what_to_do() -> None:
     assert held.reason == "journal-full"
     assert f"{OPERATIONS_MAX:,} operations" in held.text
     assert "continue_as_new" in held.text
+
+
+@pytest.mark.stays("how often a run is replayed")
+def test_a_run_with_a_long_journal_stays_for_a_short_wait_and_leaves_for_a_long_one() -> None:
+    loads: list[None] = []
+
+    @workflow
+    async def polls(ctx: Context) -> None:
+        loads.append(None)
+        for _ in range(1_000):
+            await ctx.sleep(0.01)
+        for wait_s in (20, 20, 20, 3_600):
+            await ctx.sleep(wait_s)
+
+    async def scenario(sim: Simulator) -> None:
+        await sim.engine.start(polls, "w")
+        await sim.advance("5m")
+        assert len(loads) == 1
+        await sim.advance("2h")
+        assert len(loads) == 2
+
+    Simulator([polls], seed=1).run(scenario)
