@@ -146,15 +146,25 @@ class RunTable:
         found = self.find(workflow_id, ordinal)
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
             return found
-        last = self.last_ordinal(workflow_id)
-        while last >= max(ordinal, 1):
-            found = self.find(workflow_id, last)
-            if found is None:
-                last = self._kept_before(workflow_id, last)
-            elif found.first_ordinal > ordinal:
-                last = found.first_ordinal - 1
+        # By halving, from the newest one on: a later run never begins its chain earlier.
+        low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
+        middle = high
+        while low <= high:
+            found = self._newest_of(workflow_id, low, middle)
+            if found is not None and found.first_ordinal > ordinal:
+                high = found.first_ordinal - 1
             else:
-                return None if found.closed_status is Status.CONTINUED else found
+                low, newest = middle + 1, found or newest
+            middle = (low + high) // 2
+        return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+
+    def _newest_of(self, workflow_id: str, first: int, last: int) -> Run | Finished | None:
+        """Return the newest run between two ordinals that is kept."""
+        while last >= first:
+            found = self.find(workflow_id, last)
+            if found is not None:
+                return found
+            last = self._kept_before(workflow_id, last)
         return None
 
     def _kept_before(self, workflow_id: str, ordinal: int) -> int:
