@@ -386,7 +386,5 @@ class Life:
                 if isinstance(run, Run):
                     self.core.unload(run)
             self.core.unwind_some(len(self.core.detached))
-            for name in self.core.unwilling:
-                LOGGER.warning("workflow task %s refused to unwind and was left behind", name)
             self.core.gate.shut_for_good()
             self._tell_waiters(EngineStopped("the engine was closed"))

@@ -128,8 +128,8 @@ class Core:
         """How many runs were held within the hour that ends then."""
         self.detached: deque[tuple[Run, Program]] = deque()
         """Code that has left memory as far as the engine goes, by run, and is not unwound yet."""
-        self.unwilling: list[str] = []
-        """Tasks that refused to unwind, by run and task name; leaked and reported."""
+        self.unwilling = 0
+        """How many tasks have refused to unwind; they are leaked."""
 
     # ------------------------------------------------------------ primitives
 
@@ -217,9 +217,15 @@ class Core:
         return bool(self.detached)
 
     def _unwind(self, run: Run, program: Program) -> None:
-        refused = program.evict()
-        if refused:
-            self.unwilling.extend(f"{run.key} {name}" for name in refused)
+        for name in program.evict():
+            self.unwilling += 1
+            if self.unwilling.bit_count() == 1:  # Ever more rarely: it may be so at each parking.
+                text = (
+                    f"workflow task {run.key} {name} refused to unwind and was left behind, as"
+                    f" number {self.unwilling}; their memory is lost. Let `except BaseException`"
+                    " and a bare `except` raise again"
+                )
+                self.say([(WARNING, text)])
 
     def _forget(self, run: Run) -> None:
         """Forget what only the code of a run needs."""

@@ -40,7 +40,6 @@ CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
 
 _set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
-_leaked: list[WorkflowLoop] = []
 
 
 class Evicted(BaseException):
@@ -48,10 +47,15 @@ class Evicted(BaseException):
 
 
 def leak(loop: WorkflowLoop) -> None:
-    """Keep the tasks that refused to unwind alive until the process ends."""
+    """Keep the tasks that refused to unwind alive, also while the interpreter ends.
+
+    That would close their coroutines, and one that swallows everything never comes back from it.
+    """
+    import ctypes
+
     for task in loop.tasks:
         task._log_destroy_pending = False  # type: ignore[attr-defined]
-    _leaked.append(loop)
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(loop))
 
 
 def unwind(loop: WorkflowLoop) -> list[WorkflowTask[Any]]:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import signal
+import subprocess
+import sys
 
 import pytest
 
@@ -92,3 +94,32 @@ def test_ctrl_c_runs_no_compensation_and_the_step_runs_again_after_the_next_open
         assert "never awaited" not in err
         assert "was destroyed" not in err
         assert "GeneratorExit" not in err
+
+
+STUBBORN = """
+import asyncio, logging
+from fusee import Context, Engine, Signal, workflow
+
+@workflow
+async def stubborn(ctx: Context) -> None:
+    while True:
+        try:
+            await ctx.wait_for(Signal[str]("go"))
+        except:
+            pass
+
+async def main():
+    async with Engine.open(":memory:", workflows=[stubborn]) as engine:
+        await (await engine.start(stubborn, "s")).describe()
+
+asyncio.run(main())
+"""
+
+
+def test_a_process_ends_though_a_workflow_swallows_everything():
+    ended = subprocess.run(
+        [sys.executable, "-c", STUBBORN], capture_output=True, text=True, timeout=20, check=True
+    )
+
+    assert "s/1" in ended.stderr
+    assert "refused to unwind" in ended.stderr
