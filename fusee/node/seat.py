@@ -194,7 +194,9 @@ class Seat(EngineLog):
         for reached in (news.before, news.reached):
             if reached.reign == self.reign and isinstance(self.role, Leading):
                 self._commit(reached)
-        while self._asked and self._asked[0][0] <= news.confirmed:
+        # The quorum of a later reign says nothing of what the table of this one holds.
+        is_ours = news.leading is not None and news.leading.reign == self.reign
+        while is_ours and self._asked and self._asked[0][0] <= news.confirmed:
             self._asked.popleft()[1](True)
         if news.stopped is not None:
             self._end(news.stopped)

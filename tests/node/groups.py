@@ -74,6 +74,8 @@ class Desk:
         """Tickets, roles and ops, in the order in which an engine hears of them."""
         self.sent: list[tuple[int, object]] = []
         """Messages, and duties where they were submitted."""
+        self.is_deaf = False
+        """The engine's loop is blocked."""
         times = group.times
         later = None if is_instant else lambda end: times.later(DISK_NS, end)
         self.storage = NotedStorage(self.sent, later, disk)
@@ -86,7 +88,8 @@ class Desk:
         self.asleep_until_ns = 0
 
     def _hear(self, news: News) -> None:
-        self.seat.hear(news)
+        if not self.is_deaf:
+            self.seat.hear(news)
 
     def start(self) -> None:
         self.node.start(self)

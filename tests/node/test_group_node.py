@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 import pytest
 
 from fusee.base.errors import EngineStopped
@@ -398,3 +400,19 @@ def test_duties_may_end_while_they_are_submitted():
     assert primary.seat.committed == 200
     assert [type(duty) for duty in primary.storage.submitted[:2]] == [Save, Save]
     assert isinstance(primary.storage.submitted[-1], Write)
+
+
+def test_a_question_is_not_confirmed_by_a_later_reign_of_the_same_member(group):
+    old = group.primary()
+    seat, answers = old.seat, []
+    old.is_deaf = True
+    for giver, taker in permutations((old, group.desks[(old.slot + 1) % 3])):
+        giver.node.hand_over(taker.slot)
+        group.times.run(100)
+    assert old.node.news.leading not in (None, seat.role)
+
+    seat.confirm(answers.append)
+    group.times.run(10)
+    seat.hear(old.node.news)
+
+    assert answers == [False]
