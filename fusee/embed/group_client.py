@@ -44,6 +44,7 @@ from fusee.embed.shared_ends import SharedEnds
 from fusee.embed.standby import Standby
 from fusee.engine.deleting import Deleted
 from fusee.engine.listing import Found, RunCount
+from fusee.engine.messages import committed_ordinal
 from fusee.engine.views import JournalEntry, RunInfo
 from fusee.record.kinds import Closed
 from fusee.wire.calls import (
@@ -282,7 +283,13 @@ class GroupClient:
         unique = check_id(given, what="signal_id")
         self._check_usable()
         # The newest run now: sent again after a failover, the signal must not reach a later one.
-        newest = ordinal or max(1, self._here.core.table.known_ordinal(workflow_id))
+        if ordinal is not None or signal_id is None:  # No run before has an id made just now.
+            newest = ordinal or max(1, committed_ordinal(self._here.core, workflow_id))
+        else:
+            try:
+                newest = (await self.describe(workflow_id, None)).ordinal
+            except RunNotFound as error:
+                newest = error.gone or 1
 
         def trip(since: int) -> tuple[Asked, Callable[[], Awaitable[bool]]]:
             asked = Signal(workflow_id, ordinal, name, payload, unique, since)

@@ -69,6 +69,14 @@ def ticket_of(core: Core, run: Run | Finished) -> Ticket:
     return core.gate.committed if isinstance(run, Finished) else run.last_ticket
 
 
+def committed_ordinal(core: Core, workflow_id: str) -> int:
+    """Return a late run of an ID that nothing takes back, without reading it; 0 for none."""
+    run = core.table.remembered(workflow_id)
+    if run is not None and ticket_of(core, run) <= core.gate.committed:
+        return run.ordinal
+    return core.table.index.last_ordinal(workflow_id)
+
+
 def signals_of(core: Core, run: Run) -> Signals:
     """Return the signals of a run, reading them from its journal when it is not loaded."""
     if run.signals is None:

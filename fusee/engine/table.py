@@ -109,11 +109,6 @@ class RunTable:
         latest = self.latest(workflow_id)
         return self._absent[1] if latest is None else latest.ordinal
 
-    def known_ordinal(self, workflow_id: str) -> int:
-        """Return the same without reading a run; deleted ones may be missing."""
-        latest = self._latest.get(workflow_id)
-        return self.index.last_ordinal(workflow_id) if latest is None else latest.ordinal
-
     def remembered(self, workflow_id: str) -> Run | Finished | None:
         """Return the newest run of an ID if it is in memory."""
         return self._latest.get(workflow_id)

@@ -205,12 +205,11 @@ async def test_a_primary_without_a_quorum_answers_nothing_from_the_past():
 async def test_after_half_a_minute_nobody_knows(loop: LoopAhead):
     """A call that may have been carried out is unknown; one that never left did nothing."""
     async with three() as (group, (first, second, third)):
+        run = await third.engine.start(waiter, "c", "hello")
         group.pace = lambda: False
         engine = third.engine.options(request_id="order 7")
         began = asyncio.ensure_future(engine.start(waiter, "a", "hello"))
-        signalled = asyncio.ensure_future(
-            third.engine.get(waiter, "a").signal(go, "x", signal_id="s 7")
-        )
+        signalled = asyncio.ensure_future(run.signal(go, "x", signal_id="s 7"))
         await until(lambda: first.undecided)
         group.cut(0, 2)
         group.depose()

@@ -160,3 +160,61 @@ async def test_a_primary_that_is_overloaded_cannot_say_what_became_of_a_call():
         assert unknown.value.request_id == "order 7"
         for task in waiting:
             task.cancel()
+
+
+@in_loop
+async def test_a_signal_is_not_taken_for_that_of_an_earlier_run_which_its_sender_still_sees():
+    async with three() as (group, (first, second, third)):
+        await first.engine.start(waiter, "a", "one")
+        await first.engine.get(waiter, "a").signal(go, "yes", signal_id="approve")
+        await first.engine.get(waiter, "a").result()
+        await group.settle()
+        read, third.read = third.read, lambda *_: []  # This backup folds late.
+        run = await third.engine.options(reuse="allow").start(waiter, "a", "two")
+        send, lost = third.line.send, []
+
+        def lose_the_signal(slot: int, data: bytes) -> bool:
+            if b"approve" not in data:
+                return send(slot, data)
+            lost.append(data)
+            return True
+
+        third.line.send = lose_the_signal
+        handle = third.engine.get(waiter, "a")
+        signalled = asyncio.ensure_future(handle.signal(go, "yes", signal_id="approve"))
+        await until(lambda: bool(lost))
+        third.line.send, third.read = send, read
+
+        group.elect(second)
+        await signalled
+
+        assert await run.result(timeout=5) == "two yes"
+
+
+@in_loop
+async def test_a_signal_reaches_one_run_though_its_sender_saw_one_that_was_taken_back():
+    async with three() as (group, (first, second, _)):
+        await first.engine.start(waiter, "a", "one")
+        await group.settle()
+        group.pace = lambda: False
+        replacing = first.engine.options(on_conflict="terminate_existing")
+        void = asyncio.ensure_future(replacing.start(waiter, "a", "void"))
+        await spin()
+        signalled = asyncio.ensure_future(first.engine.get(waiter, "a").signal(go, "once"))
+        await spin()
+        void.cancel()
+        await spin()
+        group.pace = lambda: True
+        send, second.line.send = second.line.send, lambda slot, data: True  # Answers are lost.
+        group.elect(second)
+        await group.settle()
+        assert await second.engine.get(waiter, "a").result() == "one once"
+        two = await second.engine.options(reuse="allow").start(waiter, "a", "two")
+
+        second.line.send = send
+        group.cut(0, 1)
+        group.mend()
+        await signalled
+
+        await two.signal(go, "then")
+        assert await two.result() == "two then"
