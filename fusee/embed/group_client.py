@@ -172,18 +172,21 @@ class GroupClient:
         identity: str = "",
         wait_s: float | None = CALL_S,
         again: tuple[Asked, Callable[[], Awaitable[T]]] | None = None,
+        has_waited: bool = False,
     ) -> T:
         """Make a call where the primary is, again after each failover.
 
-        `again` takes the place of `asked` and `here` once the call may have been carried out.
+        `again` takes the place of `asked` and `here` once the call may have been carried out. One
+        that `has_waited` goes on waiting where there is no room (CA-4).
 
         Raises `OutcomeUnknown` for one with an `identity` that may have been carried out, else
         `NoQuorum`, and `Overloaded` where too many look for a primary.
         """
         until_s = None if wait_s is None else self._loop.time() + wait_s
         standby = self._results if wait_s is None else self._calls
-        standby.check_room()
-        may_have_begun = has_waited = False
+        if not has_waited:
+            standby.check_room()
+        may_have_begun = False
         while self._may_try(until_s):
             changes = standby.changes
             limit = asyncio.timeout_at(until_s)
@@ -337,12 +340,15 @@ class GroupClient:
             shown_of,
         )
 
-    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
+    async def describe(
+        self, workflow_id: str, ordinal: int | None, *, has_waited: bool = False
+    ) -> RunInfo:
         """Describe a run."""
         return await self._carry(
             Show(workflow_id, ordinal, with_journal=False),
             lambda: self._here.describe(workflow_id, ordinal),
             lambda value: shown_of(value)[0],
+            has_waited=has_waited,
         )
 
     async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
@@ -375,11 +381,11 @@ class GroupClient:
     async def _end_of(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
         if ordinal is None:
             # The newest run now: a later one must not answer for it after a failover.
-            ordinal = (await self.describe(workflow_id, None)).ordinal
+            ordinal = (await self.describe(workflow_id, None, has_waited=True)).ordinal
         return ordinal, await self._ended(workflow_id, ordinal)
 
     async def _ended(self, workflow_id: str, ordinal: int) -> Closed:
-        if self._roles.takes_calls:
+        if was_taken := self._roles.takes_calls:
             with suppress(NotPrimary):
                 return await self._here.ended(workflow_id, ordinal)
 
@@ -389,6 +395,7 @@ class GroupClient:
                 lambda: self._here.ended(workflow_id, ordinal),
                 closed_of,
                 wait_s=None,
+                has_waited=was_taken,
             )
 
         return await self._ends.wait(workflow_id, ordinal, ask)

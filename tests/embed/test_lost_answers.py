@@ -218,3 +218,36 @@ async def test_a_signal_reaches_one_run_though_its_sender_saw_one_that_was_taken
 
         await two.signal(go, "then")
         assert await two.result() == "two then"
+
+
+@in_loop
+async def test_more_may_wait_for_the_newest_run_of_an_id_than_calls_are_on_their_way():
+    async with three() as (_, (first, _, third)):
+        run = await first.engine.start(waiter, "a", "one")
+        handle = third.engine.get(waiter, "a")
+        waiting = [asyncio.ensure_future(handle.result()) for _ in range(CALLS_AWAY_MAX + 1)]
+        await spin()
+
+        await run.signal(go, "now")
+
+        assert set(await asyncio.gather(*waiting)) == {"one now"}
+
+
+@pytest.mark.slow
+@in_loop
+async def test_all_waits_that_a_primary_has_taken_outlast_its_lead():
+    async with three() as (group, (first, _, _)):
+        waiting = []
+        while len(waiting) <= WAITING_CALLS_MAX:
+            names = [str(len(waiting) + number) for number in range(600)]
+            runs = await asyncio.gather(*(first.engine.start(waiter, name, "x") for name in names))
+            waiting += [asyncio.ensure_future(run.result()) for run in runs]
+        await group.settle()
+
+        group.depose()
+        await spin(500)
+
+        assert not any(task.done() for task in waiting)
+        for task in waiting:
+            task.cancel()
+        await asyncio.gather(*waiting, return_exceptions=True)
