@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 
-from fusee.base.errors import RunStoreDamaged
+from fusee.base.errors import EngineError, Overloaded, RunStoreDamaged, StorageFull
 
 _DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
 _OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
@@ -31,3 +31,13 @@ def judged(error: BaseException) -> BaseException:
     if isinstance(error, sqlite3.OperationalError) and code & 0xFF != sqlite3.SQLITE_IOERR:
         return error
     return RunStoreDamaged(f"the run store cannot be written: {error}")
+
+
+def told(error: BaseException) -> EngineError:
+    """Return what those hear who wait for a store whose transactions fail."""
+    if isinstance(error, RunStoreDamaged):
+        return error
+    text = f"the run store lacks the newest records, and cannot be written now: {error!r}"
+    if isinstance(error, sqlite3.Error) and "disk is full" in str(error):
+        return StorageFull(f"{text}. Nothing is lost. Make room on its disk, and ask again")
+    return Overloaded(f"{text}. Nothing is lost; ask again later")

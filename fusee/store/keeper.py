@@ -30,7 +30,7 @@ from fusee.base.limits import (
 from fusee.engine.fold import no_pause
 from fusee.log.batch import BatchKind
 from fusee.sdk.logs import logger
-from fusee.store.failures import judged
+from fusee.store.failures import judged, told
 from fusee.store.pace import Lag, pace_s
 
 if TYPE_CHECKING:
@@ -373,9 +373,9 @@ class Keeper:
             LOGGER.error(
                 "the run store falls behind, the log keeps what it lacks: %s", error, exc_info=error
             )
-        self.failure = error
-        if isinstance(error, RunStoreDamaged):
-            self._tell_waiting(error)
+        before, self.failure = self.failure, error
+        if before is not None or isinstance(error, RunStoreDamaged):
+            self._tell_waiting(told(error))
 
     def _tell_waiting(self, error: BaseException) -> None:
         waiting, self._waiting = self._waiting, []

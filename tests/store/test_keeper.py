@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
+from fusee.base.errors import AcknowledgedDataLost, Overloaded, RunStoreDamaged, StorageFull
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.keeper import MARK_S, SAVEPOINT_S, Keeper
+from fusee.store.keeper import MARK_S, RETRY_S, SAVEPOINT_S, Keeper
 from fusee.store.opening import open_database
 from fusee.store.pace import PACE_S, PACE_S_MAX
 from fusee.store.reader import Reader
@@ -371,3 +371,23 @@ def test_the_writer_of_a_store_that_is_replaced_is_not_waited_for_and_tells_nobo
 
     assert kept.keeper.failure is None
     assert kept.marks == kept.saved == kept.scrubbed == []
+
+
+@pytest.mark.parametrize(
+    ("error", "told"),
+    [
+        (sqlite3.OperationalError("database or disk is full"), StorageFull),
+        (MemoryError(), Overloaded),
+    ],
+)
+def test_who_waits_hears_of_a_failure_that_has_come_twice(error: Exception, told: type) -> None:
+    kept = Kept(failing(error))
+    kept.feed_run("a")
+    heard: list[BaseException | None] = []
+
+    kept.keeper.when_applied(1, heard.append)
+    kept.run_for(RETRY_S / 2)
+    assert heard == []
+    kept.run_for(RETRY_S)
+
+    assert [type(one) for one in heard] == [told]
