@@ -238,14 +238,16 @@ async def test_more_may_wait_for_the_newest_run_of_an_id_than_calls_are_on_their
 async def test_all_waits_that_a_primary_has_taken_outlast_its_lead():
     async with three() as (group, (first, _, _)):
         waiting = []
-        while len(waiting) <= WAITING_CALLS_MAX:
+        while len(waiting) < WAITING_CALLS_MAX + 800:
             names = [str(len(waiting) + number) for number in range(600)]
             runs = await asyncio.gather(*(first.engine.start(waiter, name, "x") for name in names))
             waiting += [asyncio.ensure_future(run.result()) for run in runs]
-        await group.settle()
+        await spin()
 
         group.depose()
-        await spin(500)
+        standby = first.engine.life.client._results
+        await until(lambda: len(standby._waiting) >= WAITING_CALLS_MAX)
+        await spin(50)
 
         assert not any(task.done() for task in waiting)
         for task in waiting:
