@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
+from fusee.embed.carrier import CALL_S
 from fusee.embed.ends import within
-from fusee.embed.group_client import CALL_S
 from fusee.engine.listing import Wanted
 from fusee.sdk.logs import logger
 

@@ -1,12 +1,7 @@
 """The calls of an engine in a group: answered here while it leads, else by the primary.
 
-    call ── who leads? ──┬── this engine ──────────────> Client
-                         ├── another ──> Outgoing ─ ─ ─> Serving, of that replica
-                         └── nobody: wait for a role to change
-
-A call survives its primary: it is sent again to the next one, with the same request or signal
-id, so that it is one start and one signal however often it arrives (CA-1). After 30 s nobody
-knows, and the caller is told so (SD-3). A backup answers nothing by itself (Q-10).
+Each says what it asks, and what makes it the same call when `carrier` sends it again. A backup
+answers nothing by itself (Q-10).
 """
 
 from __future__ import annotations
@@ -15,16 +10,13 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from fusee.base.errors import (
     EngineError,
-    NoQuorum,
     NotPrimary,
-    OutcomeUnknown,
-    Overloaded,
     RunNotFound,
 )
 from fusee.base.names import check_id
@@ -36,12 +28,11 @@ from fusee.embed.answers import (
     found_of,
     payload_of,
     shown_of,
-    value_of,
 )
+from fusee.embed.carrier import Carrier
 from fusee.embed.ends import outcome_of, within
-from fusee.embed.outgoing import Lost, NoRoom, Outgoing
+from fusee.embed.outgoing import Outgoing
 from fusee.embed.shared_ends import SharedEnds
-from fusee.embed.standby import Standby
 from fusee.engine.deleting import Deleted
 from fusee.engine.listing import Found, RunCount
 from fusee.engine.messages import committed_ordinal
@@ -79,14 +70,6 @@ if TYPE_CHECKING:
     from fusee.sdk.retry import Duration
     from fusee.wire.calls import Asked, CallTransport, Said
 
-T = TypeVar("T")
-
-CALL_S = 30.0
-"""How long a call looks for a primary that answers it."""
-_TOO_MANY = "too many calls are on their way to the primary; try again later"
-_REPLACED = "this replica was replaced: only the others reach a primary"
-_REPEAT = "repeat the call with the same id"
-
 
 class Led(msgspec.Struct, frozen=True):
     """What a start led to, wherever it was carried out."""
@@ -112,11 +95,9 @@ class GroupClient:
         self._roles = roles
         self._transport = transport
         self._serving = serving
-        self._loop = loop
         self._check_usable = check_usable
         self._outgoing = Outgoing(transport, loop)
-        self._calls, self._results = Standby(loop), Standby(loop)
-        """Those that have no primary; waits for results are without end."""
+        self._carrier = Carrier(roles, self._outgoing, loop, check_usable)
         self._ends = SharedEnds(loop)
         transport.listen(self._hear, self._disconnected)
 
@@ -126,15 +107,13 @@ class GroupClient:
         """Another replica leads, this one does, or nobody: whoever waits looks again."""
         primary = self._roles.primary
         self._outgoing.lose(lambda slot: slot != primary)
-        self._calls.change()
-        self._results.change()
+        self._carrier.role_changed()
 
     def stop(self, error: EngineError) -> None:
         """The engine has stopped: every waiter hears it."""
         self._serving.close()
         self._outgoing.stop(error)
-        self._calls.stop()
-        self._results.stop()
+        self._carrier.stop()
 
     def _hear(self, slot: int, data: bytes) -> None:
         try:
@@ -160,84 +139,6 @@ class GroupClient:
     def _disconnected(self, slot: int) -> None:
         self._serving.disconnected(slot)
         self._outgoing.lose(lambda lost: lost == slot)
-
-    # ------------------------------------------------------------ a call, until it is answered
-
-    async def _carry(
-        self,
-        asked: Asked,
-        here: Callable[[], Awaitable[T]],
-        read: Callable[[Any], T],
-        *,
-        identity: str = "",
-        wait_s: float | None = CALL_S,
-        again: tuple[Asked, Callable[[], Awaitable[T]]] | None = None,
-        has_waited: bool = False,
-    ) -> T:
-        """Make a call where the primary is, again after each failover.
-
-        `again` takes the place of `asked` and `here` once the call may have been carried out. One
-        that `has_waited` goes on waiting where there is no room (CA-4).
-
-        Raises `OutcomeUnknown` for one with an `identity` that may have been carried out, else
-        `NoQuorum`, and `Overloaded` where too many look for a primary.
-        """
-        until_s = None if wait_s is None else self._loop.time() + wait_s
-        standby = self._results if wait_s is None else self._calls
-        if not has_waited:
-            standby.check_room()
-        may_have_begun = False
-        while self._may_try(until_s):
-            changes = standby.changes
-            limit = asyncio.timeout_at(until_s)
-            try:
-                async with limit:
-                    return await self._once(asked, here, read, until_s)
-            except NotPrimary:
-                may_have_begun = True
-            except Lost as lost:
-                may_have_begun = may_have_begun or lost.may_have_begun
-            except NoRoom:
-                if not has_waited:
-                    raise Overloaded(_TOO_MANY) from None
-            except Overloaded as error:
-                if may_have_begun and identity:
-                    text = "the primary is overloaded, and one before may have done what was asked"
-                    raise OutcomeUnknown(f"{text}; {_REPEAT}", identity) from error
-                raise
-            except TimeoutError:
-                if not limit.expired():
-                    raise
-                may_have_begun = True
-                break
-            if may_have_begun and again is not None:
-                asked, here = again
-            has_waited = True
-            await standby.wait(changes, until_s)
-        raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
-
-    def _may_try(self, until_s: float | None) -> bool:
-        """Whether there is time left, and a primary to be hoped for (CA-11)."""
-        if until_s is not None and self._loop.time() >= until_s:
-            return False
-        self._check_usable()
-        return not self._roles.is_replaced
-
-    async def _once(
-        self,
-        asked: Asked,
-        here: Callable[[], Awaitable[T]],
-        read: Callable[[Any], T],
-        until_s: float | None,
-    ) -> T:
-        """Make a call where the primary is. Raises `Lost` if there is none, too."""
-        if self._roles.takes_calls:
-            return await here()
-        primary = self._roles.primary
-        if primary is None:
-            raise Lost(may_have_begun=False)
-        left_s = None if until_s is None else max(0, until_s - self._loop.time())
-        return read(value_of(await self._outgoing.ask(primary, asked, left_s)))
 
     # ------------------------------------------------------------ calls
 
@@ -271,7 +172,7 @@ class GroupClient:
         def read(began: Began) -> Led:
             return Led(RunAt(began.ordinal), began.started_by_me, began.input_differs)
 
-        return await self._carry(asked, here, read, identity=started.request_id.hex())
+        return await self._carrier.carry(asked, here, read, identity=started.request_id.hex())
 
     async def signal(
         self,
@@ -301,7 +202,7 @@ class GroupClient:
         def read(taken: Taken) -> bool:
             return taken.input_differs
 
-        return await self._carry(*trip(0), read, identity=unique, again=trip(newest))
+        return await self._carrier.carry(*trip(0), read, identity=unique, again=trip(newest))
 
     async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
         """Delete a run that has ended."""
@@ -313,7 +214,7 @@ class GroupClient:
                 if error.gone:
                     return Deleted(error.gone, was_there=False)
                 raise
-        return await self._carry(
+        return await self._carrier.carry(
             Delete(workflow_id, ordinal),
             lambda: self._here.delete(workflow_id, ordinal),
             deleted_of,
@@ -324,7 +225,7 @@ class GroupClient:
         self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
     ) -> bytes:
         """Ask a run."""
-        return await self._carry(
+        return await self._carrier.carry(
             Query(workflow_id, ordinal, name, payload),
             lambda: self._here.query(workflow_id, ordinal, name, payload),
             payload_of,
@@ -334,7 +235,7 @@ class GroupClient:
         self, workflow_id: str, ordinal: int | None
     ) -> tuple[RunInfo, list[JournalEntry]]:
         """Return the description and the operations of a run, both of one moment."""
-        return await self._carry(
+        return await self._carrier.carry(
             Show(workflow_id, ordinal, with_journal=True),
             lambda: self._here.show(workflow_id, ordinal),
             shown_of,
@@ -344,7 +245,7 @@ class GroupClient:
         self, workflow_id: str, ordinal: int | None, *, has_waited: bool = False
     ) -> RunInfo:
         """Describe a run."""
-        return await self._carry(
+        return await self._carrier.carry(
             Show(workflow_id, ordinal, with_journal=False),
             lambda: self._here.describe(workflow_id, ordinal),
             lambda value: shown_of(value)[0],
@@ -357,7 +258,7 @@ class GroupClient:
 
     async def runs(self, wanted: Wanted) -> Found:
         """Return one page of a list."""
-        return await self._carry(
+        return await self._carrier.carry(
             Runs(wanted.query, wanted.limit, wanted.cursor, wanted.keys),
             lambda: self._here.runs(wanted),
             found_of,
@@ -365,7 +266,7 @@ class GroupClient:
 
     async def count(self, wanted: Wanted) -> RunCount:
         """Count runs."""
-        return await self._carry(
+        return await self._carrier.carry(
             Count(wanted.query, wanted.keys),
             lambda: self._here.count(wanted),
             count_of,
@@ -390,7 +291,7 @@ class GroupClient:
                 return await self._here.ended(workflow_id, ordinal)
 
         def ask() -> Coroutine[Any, Any, Closed]:
-            return self._carry(
+            return self._carrier.carry(
                 Result(workflow_id, ordinal),
                 lambda: self._here.ended(workflow_id, ordinal),
                 closed_of,
@@ -399,10 +300,3 @@ class GroupClient:
             )
 
         return await self._ends.wait(workflow_id, ordinal, ask)
-
-
-def _no_answer(identity: str, is_replaced: bool) -> EngineError:
-    text = _REPLACED if is_replaced else f"no primary has answered within {CALL_S:g} s"
-    if identity:
-        return OutcomeUnknown(f"{text}, and one may have done what was asked; {_REPEAT}", identity)
-    return NoQuorum(text)

@@ -245,7 +245,7 @@ async def test_all_waits_that_a_primary_has_taken_outlast_its_lead():
         await spin()
 
         group.depose()
-        standby = first.engine.life.client._results
+        standby = first.engine.life.client._carrier._results
         await until(lambda: len(standby._waiting) >= WAITING_CALLS_MAX)
         await spin(50)
 
