@@ -195,6 +195,8 @@ def _context(side: int, files: TlsFiles) -> ssl.SSLContext:
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False  # The hello looks at the names; addresses are nobody's name.
     context.verify_mode = ssl.CERT_REQUIRED
+    if side == ssl.PROTOCOL_TLS_SERVER:
+        context.num_tickets = 0  # Who resumes by a ticket shows no certificate (L-7).
     for path in (files.authority, files.certificate, files.key):
         try:
             with path.open("rb"):
