@@ -200,7 +200,7 @@ class Peers:
     def look(self) -> None:
         """Called with every tick: see to connections that older certificates have secured."""
         if self._renewal is not None:
-            self._renewal.look(self._all)
+            self._renewal.look(self._all, self._visits)
 
     async def close(self) -> None:
         """Hang up on everybody and listen no more. Idempotent."""

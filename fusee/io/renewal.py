@@ -4,6 +4,8 @@
 
 So whom the authority does not know any more is not heard for months because he has hung up never.
 A connection that is replaced is no connection that has ended: nobody suspects a primary.
+
+An operator cannot be called. His connection stays unless the new files may refuse him (L-8).
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
 
     from fusee.io.peer_connection import PeerConnection
     from fusee.io.tls import Tls
+    from fusee.io.visits import Visit
     from fusee.wire.hello import Purpose, Self
 
 AGREED_S: Final = 2.0
@@ -48,8 +51,11 @@ class Renewal:
         self._peers = peers
         self._going: asyncio.Task[None] | None = None
 
-    def look(self, connections: Iterable[PeerConnection]) -> None:
+    def look(self, connections: Iterable[PeerConnection], visits: Iterable[Visit]) -> None:
         """Called with every tick: begin with the next one that was secured by older files."""
+        for visit in visits:
+            if not self._tls.still_trusts(visit.tls):
+                visit.abort()
         if self._going is not None and not self._going.done():
             return
         old = next((one for one in connections if self._is_old(one)), None)

@@ -86,6 +86,19 @@ class Tls:
         """Whether a connection was made with the files that are in use now."""
         return connection is None or connection.context in (self._calling, self._current)
 
+    def still_trusts(self, connection: ssl.SSLObject | None) -> bool:
+        """Whether the files that are in use now are sure to let in whom older ones have.
+
+        Which of several authorities has signed for him is not known, so none may have gone.
+        """
+        if connection is None or self.secures(connection):
+            return True
+        before, now = connection.context, self._current.get_ca_certs(binary_form=True)
+        kept = [one for one in before.get_ca_certs(binary_form=True) if one in now]
+        # Against the count of all: what is trusted without being a CA is in neither list.
+        is_all_kept = len(kept) == before.cert_store_stats()["x509"]
+        return is_all_kept and _end_of(connection.getpeercert() or {}) > self._looked_at_s
+
     def refresh(self) -> None:
         """Take the files if they have changed; what does not serve is told once."""
         if _seen(self._files) == self._seen:
@@ -131,7 +144,7 @@ class Tls:
     ) -> None:
         self._current, self._calling = listening, calling
         self.names = names_of(certificate)
-        self.expires_at_s = float(ssl.cert_time_to_seconds(certificate["notAfter"]))
+        self.expires_at_s = _end_of(certificate)
         life_s = self.expires_at_s - ssl.cert_time_to_seconds(certificate["notBefore"])
         self._soon_s = self.expires_at_s - min(SOON_S, life_s / _SOON_PART)
         self._warned_at_s = 0.0
@@ -155,6 +168,10 @@ def is_out_of_date(error: Exception) -> bool:
 def reason_of(error: Exception) -> str:
     """Return the word by which a failed handshake is counted; there is no hello to answer yet."""
     return "expired" if is_out_of_date(error) else "no TLS"
+
+
+def _end_of(certificate: dict[str, Any]) -> float:
+    return float(ssl.cert_time_to_seconds(certificate["notAfter"]))
 
 
 def _seen(files: TlsFiles) -> list[tuple[int, ...] | None]:

@@ -15,6 +15,7 @@ from fusee.wire.hello import TEXT_MAX
 from fusee.wire.operators import No, NoReason, decode_question, encode
 
 if TYPE_CHECKING:
+    import ssl
     from collections.abc import Callable
 
     from fusee.wire.operators import Answer, Question
@@ -43,6 +44,7 @@ class Visit(asyncio.Protocol):
         on_end: Callable[[Visit, BadFrame | None], None],
     ) -> None:
         self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.tls: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         self._transport = transport
         self._decoder = decoder
         self._desk = desk
@@ -84,6 +86,10 @@ class Visit(asyncio.Protocol):
     def close(self) -> None:
         """Hang up, after what was answered."""
         self._transport.close()
+
+    def abort(self) -> None:
+        """Hang up at once."""
+        self._transport.abort()
 
     def _go_on(self) -> None:
         """Answer the next question if it is there, and none is being answered."""

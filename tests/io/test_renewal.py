@@ -5,19 +5,25 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import time
 
 import msgspec
 import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
+from fusee.admin.asked import Trouble
+from fusee.admin.caller import NoAnswer, ask
 from fusee.io.dev_certificates import Authority
 from fusee.io.tls import Tls
 from fusee.wire.frame import FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
+from fusee.wire.operators import AskStanding
 from tests.io.test_peers import group
-from tests.support.aio import in_loop
+from tests.io.test_tls import DAY_S
+from tests.support.aio import in_loop, spin, until
 from tests.support.desks import GivenDesk
+from tests.support.standings import standing
 from tests.wire.groups import replica
 
 HELLO = encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
@@ -57,3 +63,53 @@ async def test_nobody_gets_in_by_resuming_what_an_earlier_authority_allowed(tmp_
 
         with pytest.raises((ssl.SSLError, ConnectionError)):
             await asyncio.to_thread(say_hello, ports[1], session)
+
+
+def renew(path):
+    """Give replica b another certificate of the same authority."""
+    renewed = Authority.at(path, "orders", days=500).issue(path / "renewed", "b")
+    renewed.certificate.replace(path / "b.pem")
+    renewed.key.replace(path / "b.key")
+
+
+def add_an_authority(path):
+    Authority("orders").write(path / "new")
+    with (path / "ca.pem").open("ab") as both:
+        both.write((path / "new" / "ca.pem").read_bytes())
+
+
+async def ask_across(change, path, days=0):
+    """Return the answer to a question that is open while files change, and so many days pass."""
+    own, operator = secured(path, "b"), secured(path, "bastion")
+    is_due = asyncio.Event()
+
+    async def answer(question):
+        await is_due.wait()
+        return standing(0)
+
+    desk = GivenDesk(answer)
+    async with group(replica("b"), tls={"b": own}, desk=desk, hello_s=300) as ((b,), ports):
+        asking = asyncio.create_task(ask(f"127.0.0.1:{ports[1]}", AskStanding(), operator, 300))
+        await until(lambda: bool(desk.asked))
+        change(path)
+        own.look(time.time() + days * DAY_S)
+        assert own.reloads["ok"] == 1
+        b.peers.look()
+        b.peers.look()  # The next tick may come before the end is told.
+        await spin()
+        is_due.set()
+        return await asking
+
+
+@pytest.mark.parametrize(("change", "days"), [(rotate, 0), (renew, 400)])
+@in_loop
+async def test_an_operator_whom_the_new_files_would_refuse_is_hung_up_on(tmp_path, change, days):
+    with pytest.raises(NoAnswer) as caught:
+        await ask_across(change, tmp_path, days)
+    assert caught.value.trouble is Trouble.HUNG_UP
+
+
+@pytest.mark.parametrize("change", [renew, add_an_authority])
+@in_loop
+async def test_an_operator_whom_the_new_files_would_let_in_gets_its_answer(tmp_path, change):
+    assert await ask_across(change, tmp_path) == standing(0)
