@@ -185,7 +185,8 @@ class PeerConnection(asyncio.Protocol):
 
     def write(self, frame: bytes) -> None:
         """Send a frame, for owners that look at `is_full` before."""
-        if self._transport is not None:
+        # A loop warns of each write to a socket that it has given up.
+        if self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame)
 
     def read(self, *, is_wanted: bool) -> None:

@@ -225,6 +225,19 @@ def test_an_application_that_takes_nothing_makes_neither_side_keep_more_than_the
 
 
 @in_loop
+async def test_what_waits_for_a_member_that_was_hung_up_on_does_not_fill_the_log(caplog):
+    async with listener() as (b, addresses), stranger(addresses):
+        b.listen()
+        await until(lambda: b.lines.send(0, b"first"))
+        for _ in range(50):
+            assert b.lines.send(0, b"never written")
+        b.lines.hang_up(0, "what?")
+        await until(lambda: b.heard == [(0, ENDED)])
+
+    assert [record.name for record in caplog.records] == ["fusee.peers"]
+
+
+@in_loop
 async def test_a_replica_without_an_engine_takes_no_calls():
     async with listener(has_calls=False) as (b, addresses), caller(addresses) as a:
         await until(lambda: b.peers.refused["no calls here"] > 1)
