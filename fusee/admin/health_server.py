@@ -42,7 +42,7 @@ class HealthServer:
         self._look = look
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
-        self._open = 0
+        self._open: dict[asyncio.StreamWriter, bool] = {}  # Whether it has asked; oldest first.
         self._refused = Refusals()
         self._thread: Thread | None = None
 
@@ -87,17 +87,14 @@ class HealthServer:
         self._look()
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._open += 1
+        self._let_in(writer)
         try:
-            if self._open > HEALTH_CONNECTIONS_MAX:
-                self._refuse(writer, "too many")
-                return
             async with asyncio.timeout(PATIENCE_S):
-                writer.write(await self._answer_to(reader))
+                self._say(writer, await self._answer_to(reader))
                 await writer.drain()
         except BadHead as bad:
+            self._say(writer, write_answer(text_page(bad.code, str(bad))))
             self._refuse(writer, "not a probe")
-            writer.write(write_answer(text_page(bad.code, str(bad))))
         except asyncio.IncompleteReadError as error:
             if error.partial:  # Some balancers only look whether the port is open.
                 self._refuse(writer, "cut off")
@@ -106,10 +103,25 @@ class HealthServer:
         except OSError:
             pass  # It has left.
         finally:
-            self._open -= 1
+            self._open.pop(writer, None)
             writer.close()
 
+    def _let_in(self, writer: asyncio.StreamWriter) -> None:
+        self._open[writer] = False
+        if len(self._open) > HEALTH_CONNECTIONS_MAX:
+            # The oldest goes: a probe asks at once, and must not be kept out by others.
+            oldest = next(one for one, has_asked in self._open.items() if not has_asked)
+            self._refuse(oldest, "too many")
+            oldest.transport.abort()
+
+    def _say(self, writer: asyncio.StreamWriter, answer: bytes) -> None:
+        if writer in self._open:
+            self._open[writer] = True
+            writer.write(answer)
+
     def _refuse(self, writer: asyncio.StreamWriter, reason: str) -> None:
+        if self._open.pop(writer, None) is None:
+            return  # It has given way, and was counted then.
         who = writer.get_extra_info("peername") or ("?", 0)
         self._refused.note(join_address(who[0], who[1]), reason, "at the health port")
 

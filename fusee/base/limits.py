@@ -109,7 +109,7 @@ ADMIN_CONNECTIONS_MAX = 16
 
 # Health
 HEALTH_CONNECTIONS_MAX = 64
-"""So many probes are answered at a time; others are hung up on at once."""
+"""So many connections may be open at a time; of more, the oldest that has not asked goes."""
 TRAIL_MARKS_MAX = 64
 """So many moments are remembered whose commits the engine has not taken in yet."""
 

@@ -7,7 +7,7 @@ import json
 import socket
 import subprocess
 import sys
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 
 import pytest
 
@@ -87,17 +87,21 @@ def test_what_is_refused_is_counted_and_logged_once_and_a_knock_is_not(caplog):
     assert caplog.text.count("at the health port") == 2
 
 
-def test_who_connects_and_says_nothing_keeps_nobody_out_for_good(caplog):
-    with served() as port:
-        silent = [
-            socket.create_connection(("127.0.0.1", port)) for _ in range(HEALTH_CONNECTIONS_MAX)
-        ]
-        assert sent(port, b"") == b""  # One too many is hung up on.
-        assert "at the health port" in caplog.text
-        for connection in silent:
-            connection.close()
-        while not sent(port, b"GET /livez HTTP/1.0\r\n\r\n"):
-            pass
+@pytest.mark.parametrize("data", [b"", b"GET /li"])
+def test_the_oldest_of_too_many_who_do_not_ask_gives_way_to_a_probe(data, caplog):
+    with served() as port, ExitStack() as stack:
+        silent = []
+        for _ in range(HEALTH_CONNECTIONS_MAX):
+            silent.append(stack.enter_context(socket.create_connection(("127.0.0.1", port))))
+            silent[-1].sendall(data)
+
+        assert probe(f"127.0.0.1:{port}", "/livez")[0] == 200
+
+        with suppress(ConnectionResetError):
+            assert silent[0].recv(1) == b""
+        page = json.loads(probe(f"127.0.0.1:{port}", "/status.json")[1])
+        assert page["refused"] == {"too many": 1}
+        assert caplog.text.count("at the health port") == 1
 
 
 def test_an_address_that_is_taken_is_named():
