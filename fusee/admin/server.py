@@ -2,7 +2,7 @@
 
 Whatever connects, the engine goes on: at most 16 connections are open (the kernel keeps the
 others waiting), each has one request in flight, reads and writes have deadlines, and bytes
-that are no request are refused by name, counted, and end their connection.
+that are no request are refused by name, counted, logged once, and end their connection.
 
 Closing is in two parts, because the directory must be free of us when its lock is released:
 `shut` removes the name at once, `close` then waits for the connections, bounded.
@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -47,6 +46,7 @@ from fusee.base.errors import FuseeError
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX, ADMIN_CONNECTIONS_MAX
 from fusee.base.names import check_id, check_name
 from fusee.io import fork
+from fusee.io.refusals import Refusals
 from fusee.sdk.logs import logger
 from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_parts
 
@@ -70,7 +70,7 @@ class AdminServer:
     """Serves one engine on `owner.sock` in its directory. Lives on the engine's loop."""
 
     def __init__(self, directory: Path, target: AdminTarget, *, idle_s: float = IDLE_S) -> None:
-        self.refused: Counter[str] = Counter()
+        self.refused = Refusals()
         """Frames refused so far, by reason."""
         self._directory = directory
         self._target = target
@@ -191,8 +191,7 @@ class AdminServer:
                 await self._send(connection, await self._answer(request))
                 self._answering.discard(task)
         except BadFrame as bad:
-            self.refused[bad.fault] += 1
-            LOGGER.warning("%s: a connection was refused: %s", SOCKET_FILE, bad)
+            self.refused.note(SOCKET_FILE, str(bad.fault), str(bad))
             with suppress(OSError):
                 await self._send(connection, Refused(RefusalKind.BAD_FRAME, str(bad)))
         except OSError:

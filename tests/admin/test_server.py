@@ -172,18 +172,19 @@ def test_an_engine_in_memory_has_no_socket():
         (encode_frame(FrameKind.REQUEST, b"12345678")[:-1], "cut off"),
     ],
 )
-def test_foreign_bytes_are_refused_by_name_and_counted(tmp_path, data, reason):
+def test_foreign_bytes_are_refused_by_name_counted_and_logged_once(tmp_path, data, reason, caplog):
     with live(tmp_path):
-        with connect(tmp_path) as connection:
-            connection.sendall(data)
-            connection.shutdown(socket.SHUT_WR)
-            told = read_to_end(connection)
+        for _ in range(3):
+            with connect(tmp_path) as connection:
+                connection.sendall(data)
+                connection.shutdown(socket.SHUT_WR)
+                assert reason.encode() in read_to_end(connection)
 
         info = ask(tmp_path, AskInfo())
 
-    assert reason.encode() in told
     assert isinstance(info, OwnerInfo)
-    assert info.refused == {reason: 1}
+    assert info.refused == {reason: 3}
+    assert sum(reason in line for line in caplog.messages) == 1
 
 
 def test_garbage_never_disturbs_the_engine(tmp_path):
