@@ -1,7 +1,7 @@
 """Where others come in: the listener of a replica, and who has not finished a TLS handshake yet.
 
     accepted ──handshake──> its connection is made
-                 └──> failed, too slow, or the oldest of too many: hung up on
+                 └──> failed, cut off, too slow, or the oldest of too many: hung up on
 
 asyncio's own listener has no bound on handshakes, and a quarter of a megabyte for each of them. So
 it serves only where there is no TLS.
@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
-import ssl
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +20,7 @@ from fusee.io import fork
 from fusee.io.tls import reason_of
 
 if TYPE_CHECKING:
+    import ssl
     from collections.abc import Callable, Iterable
 
 AGAIN_S = 0.05
@@ -114,16 +114,35 @@ class Doorway:
 
     async def _let_in(self, came: socket.socket, who: str) -> None:
         try:
+            async with asyncio.timeout(self._handshake_s):
+                is_knock = not await _first_byte(came)
+            if is_knock:  # Some balancers only look whether the port is open.
+                came.close()
+                return
             await asyncio.get_running_loop().connect_accepted_socket(
                 self._make,
                 came,
                 ssl=self._tls,
                 ssl_handshake_timeout=self._handshake_s,
             )
-        except (ssl.SSLError, ConnectionAbortedError) as error:  # The latter: it was too slow.
-            self._on_refused(who, reason_of(error), str(error))
-        except OSError:
-            pass  # It has left.
+        except TimeoutError:
+            came.close()
+            self._on_refused(who, "no TLS", "it says nothing")
+        except OSError as error:  # Of TLS, or it was too slow, or it has left.
+            self._on_refused(who, reason_of(error), str(error) or "cut off")
+
+
+async def _first_byte(came: socket.socket) -> bytes:
+    """Return the first byte and leave it to be read; none where the caller leaves before it."""
+    loop, is_there = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(came.fileno(), is_there.set)
+    try:
+        await is_there.wait()
+        return came.recv(1, socket.MSG_PEEK)
+    except OSError:
+        return b""
+    finally:
+        loop.remove_reader(came.fileno())
 
 
 def _bind(places: Iterable[tuple[int, tuple[Any, ...]]]) -> list[socket.socket]:

@@ -56,7 +56,7 @@ class ConnectionOwner(Protocol):
         ...
 
     def ended(self, connection: PeerConnection) -> None:
-        """The connection is gone; `connection.session.ended` may say why. Told once."""
+        """The connection is gone; `connection.refusal` may say why. Told once."""
         ...
 
     def failed(self, error: BaseException) -> None:
@@ -95,6 +95,15 @@ class PeerConnection(asyncio.Protocol):
         self._fd = -1
         self._is_wanted = True
         self._is_reading = True
+        self._is_late = False
+
+    @property
+    def refusal(self) -> tuple[str, str] | None:
+        """Why it was hung up on, by either side: a word for counters, and more of it."""
+        ended = self.session.ended
+        if ended is not None:
+            return str(ended.reason), ended.text
+        return ("no hello", f"within {self._hello_s:g} s") if self._is_late else None
 
     # ------------------------------------------------------------ asyncio
 
@@ -232,6 +241,7 @@ class PeerConnection(asyncio.Protocol):
 
     def _hello_is_due(self) -> None:
         self._deadline = None
+        self._is_late = True
         self.session.finish()
         self.abort()
 

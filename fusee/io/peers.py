@@ -372,9 +372,9 @@ class Peers:
     def ended(self, connection: PeerConnection) -> None:
         """A connection is gone."""
         self._all.pop(connection, None)
-        ended, peer = connection.session.ended, connection.session.peer
-        if ended is not None:
-            self.refused.note(connection.address, str(ended.reason), ended.text)
+        refusal, peer = connection.refusal, connection.session.peer
+        if refusal is not None:
+            self.refused.note(connection.address, *refusal)
         if (lines := self._lines_of(connection)) is not None:
             lines.ended(connection)
         if peer is None or not self.connected_to(connection):
