@@ -106,7 +106,6 @@ def test_a_crash_while_much_waits_for_the_disk_breaks_no_promise():
             break
 
 
-@pytest.mark.stays("how many turns the scenario takes")
 def test_a_crash_after_any_turn_breaks_no_promise():
     for turns in count(1):
         world = World(Shop(), make_node=_dying(turns))

@@ -8,6 +8,7 @@ claims of a workflow is claimed of its replay too, after every operation.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -34,7 +35,8 @@ class ForgettingLoop(LoopAhead):
         pump = getattr(callback, "__self__", None)
         if isinstance(pump, Pump):
             pump.turns_max = 1
-            super().call_soon(self._evict, pump)
+            # As the engine's own work: an eviction records what has arrived, and may die there.
+            super().call_soon(pump._guarded, partial(self._evict, pump))
         return handle
 
     def _evict(self, pump: Pump) -> None:
