@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 import fusee
-from fusee.cli.exits import ExitCode, failure_of
+from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.output import prepare_streams
 
 MODULES = {
@@ -47,7 +47,9 @@ class Fusee(click.Group):
         try:
             value = super().invoke(ctx)
             sys.stdout.flush()
-        except (click.ClickException, click.exceptions.Exit, click.Abort):
+        except (click.ClickException, click.exceptions.Exit, click.Abort) as ended:
+            if ctx.params["debug"] and ended.__cause__ is not None:
+                traceback.print_exception(ended.__cause__)
             raise
         except KeyboardInterrupt:
             ctx.exit(ExitCode.INTERRUPTED)
@@ -56,18 +58,19 @@ class Fusee(click.Group):
             sys.stdout = open(os.devnull, "w")  # noqa: SIM115
             ctx.exit(ExitCode.PIPE_CLOSED)
         except Exception as error:
-            failure = failure_of(error)
-            if failure is not None:
-                raise failure from error
-            traceback.print_exc()
-            click.echo("fusee: this is a bug of Fusee; please report the lines above", err=True)
-            ctx.exit(ExitCode.INTERNAL)
+            is_debug = ctx.params["debug"]
+            if is_debug:
+                traceback.print_exc()
+            report = "the lines above" if is_debug else "what `fusee --debug` says of it"
+            bug = f"{error!r}: this is a bug of Fusee; please report {report}"
+            raise failure_of(error) or CommandFailed(ExitCode.INTERNAL, bug) from error
         return value
 
 
 @click.group(cls=Fusee, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(fusee.__version__, prog_name="fusee", message="%(prog)s %(version)s")
-def cli() -> None:
+@click.option("--debug", is_flag=True, help="Show the traceback of an error.")
+def cli(debug: bool) -> None:
     """Durable workflows, at the speed of the disk.
 
     Commands on a directory ask the process that has it open, if there is one, and read the

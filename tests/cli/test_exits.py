@@ -9,7 +9,9 @@ import socket
 import subprocess
 import sys
 
+import click
 import pytest
+from click.testing import CliRunner
 
 from fusee.admin.messages import Refused
 from fusee.base.checksum import hash128
@@ -23,6 +25,7 @@ from fusee.base.errors import (
     StorageFull,
 )
 from fusee.cli.exits import ExitCode, failure_of_refusal
+from fusee.cli.main import Fusee, cli
 from fusee.io.file_device import FileDevice
 from fusee.io.file_log import FileLog
 from fusee.io.methods import candidate_methods
@@ -377,3 +380,20 @@ def test_a_refusal_of_a_later_release_is_told_by_its_text():
     failure = failure_of_refusal(Refused("since_2_0", "the moon is full"), changes=True)
 
     assert (failure.exit_code, failure.message) == (5, "the moon is full")
+
+
+@pytest.mark.parametrize(("error", "code"), [(KeyError("slot"), 70), (NoQuorum("nobody"), 4)])
+@pytest.mark.parametrize("options", [(), ("--debug",)])
+def test_a_traceback_is_shown_only_to_who_asks_for_it(error, code, options):
+    @click.command
+    def failing():
+        raise error
+
+    class WithFailing(Fusee):
+        def get_command(self, ctx, cmd_name):
+            return failing
+
+    ended = CliRunner().invoke(WithFailing(params=cli.params), [*options, "failing"])
+
+    ends(ended, code, "fusee: ", error.args[0])
+    assert ("Traceback" in ended.stderr) == bool(options)
