@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import shutil
 import ssl
 import stat
@@ -22,7 +21,7 @@ from fusee.io.renewal import LATER_S
 from fusee.io.tls import Tls, TlsFiles, TlsRefused
 from fusee.vr.table import Table
 from tests.io.test_peers import Replica, group, view
-from tests.support.aio import in_loop, in_loop_ahead, until
+from tests.support.aio import in_loop, in_loop_ahead, run_on, until
 from tests.wire.groups import members, replica
 
 DAY_S = 86_400
@@ -152,9 +151,12 @@ def test_a_clock_that_was_years_ahead_for_a_moment_silences_no_warning(tmp_path,
     assert "renew it" in caplog.text
 
 
-@in_loop
-async def test_replicas_talk_over_tls_and_a_renewal_stops_nothing(tmp_path_factory):
-    path = tmp_path_factory.mktemp("certificates")
+@pytest.mark.parametrize("kind", ["asyncio", "uvloop"])
+def test_replicas_talk_over_tls_and_a_renewal_stops_nothing(tmp_path, kind):
+    run_on(kind, _talk_and_renew(tmp_path))
+
+
+async def _talk_and_renew(path) -> None:
     authority = Authority("orders")
     authority.write(path)
     own = {name: Tls(authority.issue(path, name)) for name in ("a", "b")}
@@ -294,19 +296,7 @@ async def test_a_certificate_that_ends_while_it_is_used_is_refused_as_expired(
 
 @pytest.mark.parametrize("kind", ["asyncio", "uvloop"])
 def test_members_come_in_while_strangers_never_finish_a_handshake(tmp_path, kind):
-    noise = []
-
-    async def main():
-        loop = asyncio.get_running_loop()
-        loop.set_exception_handler(lambda _, context: noise.append(context))
-        async with asyncio.timeout(300):
-            await _keep_the_door_busy(tmp_path)
-        gc.collect()
-
-    loops = pytest.importorskip(kind, reason="uvloop is not for this platform")
-    with asyncio.Runner(loop_factory=loops.new_event_loop) as runner:
-        runner.run(main())
-    assert not noise
+    run_on(kind, _keep_the_door_busy(tmp_path))
 
 
 async def _keep_the_door_busy(path):

@@ -10,7 +10,10 @@ import asyncio
 import functools
 import gc
 from collections.abc import Callable, Coroutine
+from contextlib import closing
 from typing import Any, ParamSpec
+
+import pytest
 
 P = ParamSpec("P")
 TIME_LIMIT_S = 300.0
@@ -22,14 +25,23 @@ def in_loop(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
 
     @functools.wraps(test)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        async def limited() -> None:
-            async with asyncio.timeout(TIME_LIMIT_S):
-                await test(*args, **kwargs)
-
         with asyncio.Runner() as runner:
-            _run_silently(runner, limited())
+            _run_silently(runner, _limited(test(*args, **kwargs)))
 
     return run
+
+
+def run_on(library: str, test: Coroutine[Any, Any, None]) -> None:
+    """Run a test on a loop of "asyncio" or of "uvloop"."""
+    with closing(test):
+        loops = pytest.importorskip(library, reason="uvloop is not for this platform")
+        with asyncio.Runner(loop_factory=loops.new_event_loop) as runner:
+            _run_silently(runner, _limited(test))
+
+
+async def _limited(test: Coroutine[Any, Any, None]) -> None:
+    async with asyncio.timeout(TIME_LIMIT_S):
+        await test
 
 
 def _run_silently(runner: asyncio.Runner, test: Coroutine[Any, Any, None]) -> None:
