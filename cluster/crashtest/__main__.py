@@ -38,11 +38,16 @@ TOLD_EVERY = 50
 OWN_PLACE = Path(__file__).with_name("run")
 
 
-async def hurt(trouble: Trouble, names: list[str], until_s: float, story: Story) -> Counter[str]:
-    """Let one fault follow the other; return how often each came."""
+async def hurt(
+    trouble: Trouble, names: list[str], until_s: float, story: Story, ack_ms: list[float]
+) -> Counter[str]:
+    """Let one fault follow the other; return how often each came.
+
+    `ack_ms` grows by how long each order has waited for its acknowledgement: the dip of a fault.
+    """
     done: Counter[str] = Counter()
     while time.monotonic() < until_s:
-        name = trouble.random.choice(names)
+        name, before = trouble.random.choice(names), len(ack_ms)
         try:
             text = await FAULTS[name](trouble)
         except NoFault as error:
@@ -51,9 +56,10 @@ async def hurt(trouble: Trouble, names: list[str], until_s: float, story: Story)
             continue
         begun = time.monotonic()
         await trouble.peace()
-        story.tell(
-            f"{name.replace('_', ' ')}: {text}; whole again after {time.monotonic() - begun:.1f} s"
-        )
+        text += f"; whole again after {time.monotonic() - begun:.1f} s"
+        if waits_ms := ack_ms[before:]:
+            text += f"; the slowest of {len(waits_ms)} orders took {max(waits_ms):.0f} ms"
+        story.tell(f"{name.replace('_', ' ')}: {text}")
         done[name] += 1
     return done
 
@@ -89,7 +95,8 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
             if given.kills:
                 took_ms = await kill_primaries(group, given.kills)
             else:
-                done = await hurt(Trouble(group, Random(given.seed)), names, until_s, story)
+                trouble = Trouble(group, Random(given.seed))
+                done = await hurt(trouble, names, until_s, story, customers.ledger.ack_ms)
         await group.level()
         await asyncio.gather(*(one.process.kill() for one in group.replicas.values()))
         logs = {name: read_log(replica.directory) for name, replica in group.replicas.items()}
