@@ -81,6 +81,8 @@ TREE_RUNS_MAX = 200
 """So many runs are in one tree, and so many IDs that one run has sent signals to."""
 SEARCHES_MAX = 100
 """So many queries for runs wait or are answered at a time."""
+COMMIT_TRIES_MAX = 100
+"""So often a query that is broken off tries to end its transaction."""
 QUERY_DEPTH_MAX = 20
 """SQLite takes expressions of 1,000 levels, of which a condition needs a few."""
 

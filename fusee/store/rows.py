@@ -15,7 +15,7 @@ from zlib import crc32
 import msgspec
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.base.limits import MIB
+from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.fold import RunRow, checksum_of, digest_of, no_pause, paced
 from fusee.engine.retention import GoneRow
 from fusee.record.kinds import Status
@@ -140,8 +140,19 @@ def one_moment(connection: sqlite3.Connection) -> Generator[None]:
     try:
         yield
     finally:
-        if connection.in_transaction:  # An error of the disk has ended it.
-            connection.execute("COMMIT")
+        _end_moment(connection)
+
+
+def _end_moment(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -> None:
+    if not connection.in_transaction:  # An error of the disk has ended it.
+        return
+    try:
+        connection.execute("COMMIT")
+    except sqlite3.OperationalError as error:
+        # An interrupted COMMIT ends nothing: no other moment could begin, and the WAL would grow.
+        if error.sqlite_errorcode != sqlite3.SQLITE_INTERRUPT or tries == 1:
+            raise
+        _end_moment(connection, tries - 1)
 
 
 def journals_of(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
@@ -367,3 +368,22 @@ def test_a_disk_that_fails_is_named_and_the_next_question_is_answered(tmp_path: 
     finder.close()
     index.close()
     database.close()
+
+
+@pytest.mark.parametrize("where", ["BEGIN", "SELECT", "COMMIT"])
+def test_wherever_a_question_is_broken_off_the_next_one_is_answered(where: str) -> None:
+    story = Story([], rare_runs=1000)
+    breaks = [story.finder.break_off] * 2  # An engine that closes adds one to that of the caller.
+
+    def begins(statement: str) -> None:
+        if statement.startswith(where) and breaks:
+            breaks.pop()()
+
+    story.connection.set_trace_callback(begins)
+    with suppress(EngineError):
+        story.finder.count(Wanted(), {}, 0)
+    story.connection.set_trace_callback(None)
+
+    assert len(breaks) < 2
+    assert not story.connection.in_transaction
+    assert story.finder.count(Wanted(), {}, 0).total == 1
