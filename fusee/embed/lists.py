@@ -8,6 +8,7 @@ import msgspec
 
 from fusee.engine.listing import PAGE_RUNS, Wanted
 from fusee.record.attributes import AttributeKind
+from fusee.sdk.search import SearchChange
 from fusee.search.expressions import Compare, Contains, Field, Instant, narrowed, text_of
 from fusee.search.parser import parse
 
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
 
     from fusee.engine.listing import Found
     from fusee.engine.views import RunRow
-    from fusee.sdk.search import SearchChange
     from fusee.search.expressions import Condition
 
 
@@ -70,12 +70,23 @@ def matching(query: str, match: Iterable[SearchChange], cursor: str | None = Non
     Values do not pass through a text that somebody put together, and their keys are declared by
     whoever asks: that no run has one yet is no mistake.
     """
+    if not isinstance(query, str):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"query={query!r}: pass a text, or leave it out for all runs")
+    if not isinstance(cursor, str | None):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"cursor={cursor!r}: pass the `cursor` of an earlier list")
     tests: list[Condition] = []
     keys: dict[str, int] = {}
     for change in match:
+        if not isinstance(change, SearchChange):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f"match takes values of search keys, [key.set(value)], not {change!r}")
         name, attribute = change.name, change.attribute
         if attribute is None:
             raise ValueError(f"match takes values, key.set(...); for none write '{name} IS NULL'")
+        if attribute.value == ():
+            raise ValueError(
+                f"match has an empty list for '{name}', which every run would pass; leave it out"
+                f" for all runs, or write '{name} IS NULL' for those without items"
+            )
         keys[name] = attribute.kind
         field, value = Field(name), attribute.value
         if isinstance(value, tuple):

@@ -135,6 +135,24 @@ async def test_what_cannot_be_asked_is_an_error_where_it_is_asked() -> None:
             await engine.count("ORDER BY started")
 
 
+@pytest.mark.parametrize(
+    ("arguments", "error", "text"),
+    [
+        ({"match": [SearchKey[list[str]]("Tags").set([])]}, ValueError, "write 'Tags IS NULL'"),
+        ({"match": [("Size", 1)]}, TypeError, r"\[key.set\(value\)\], not \('Size', 1\)"),
+        ({"query": None}, TypeError, "query=None: pass a text"),
+        ({"cursor": 5}, TypeError, "cursor=5: pass the `cursor` of an earlier list"),
+    ],
+)
+@in_loop
+async def test_arguments_that_choose_no_runs_are_refused_with_what_to_write(
+    arguments: dict[str, Any], error: type[Exception], text: str
+) -> None:
+    async with opened() as engine:
+        with pytest.raises(error, match=text):
+            engine.runs(**arguments)
+
+
 @in_loop
 async def test_who_waits_for_a_list_hears_that_the_engine_is_closed(tmp_path: Path) -> None:
     engine = opened(tmp_path)
