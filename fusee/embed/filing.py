@@ -49,6 +49,7 @@ class Filing:
         surroundings: Surroundings,
         wake: Wake,
         *,
+        code: Sequence[tuple[str, str]],
         read: Callable[[OpNumber, int], Sequence[Batch]],
         known_op: Callable[[], int],
         slowing: Slowing,
@@ -59,7 +60,7 @@ class Filing:
     ) -> None:
         """`known_op` is the last batch that the run table knows as committed (RS-1).
 
-        `on_savepoint` and `at_mark` are `Keeper`'s.
+        `on_savepoint` and `at_mark` are `Keeper`'s, `code` is `Finder`'s.
         A fork is not `is_ours`: it must not write (DR-7).
         """
         self._core, self._is_ours = core, is_ours
@@ -78,11 +79,10 @@ class Filing:
             pause=no_pause if stored.is_in_memory else surroundings.give_way,
             scrub=no_pause if stored.is_in_memory else _scrubbing(stored, surroundings, wake).look,
         )
-        self.finding = Finding(core, store, stored, self._feed_all, self._run_aside, wake)
+        self.finding = Finding(core, store, stored, self._feed_all, self._run_aside, wake, code)
         store.feed(stored.hand_on())
         self._fed_op = stored.recovery.op
-        self._loop = loop
-        self._read, self._known_op = read, known_op
+        self._loop, self._read, self._known_op = loop, read, known_op
         self.slowing, self._marking = slowing, marking
         self.budget = Budget(core, surroundings.memory_bytes)
         self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)

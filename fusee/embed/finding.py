@@ -18,7 +18,7 @@ from fusee.engine.run import Run
 from fusee.store.finder import Finder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
 
     from fusee.embed.stored import Stored
     from fusee.engine.core import Core
@@ -49,8 +49,10 @@ class Finding:
         feed: Callable[[], object],
         run_aside: Callable[[Callable[[], None], str], Aside],
         wake: Wake,
+        code: Sequence[tuple[str, str]],
     ) -> None:
-        """`feed` hands to the store whatever is committed, at once."""
+        """`feed` hands to the store whatever is committed, at once. `code` is `Finder`'s."""
+        self._code = code
         self._feed = feed
         self._core = core
         self._store = store
@@ -80,7 +82,9 @@ class Finding:
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
                 if self._finder is None:
                     stored = self._stored
-                    self._finder = Finder(stored.place.connect(), on_damage=stored.on_damage)
+                    self._finder = Finder(
+                        stored.place.connect(), code=self._code, on_damage=stored.on_damage
+                    )
                 finder = self._finder
                 return await beside(
                     lambda: look(finder, held, now_us),

@@ -216,6 +216,7 @@ class Life:
             self._loop,
             surroundings,
             self._wake_loop,
+            code=self.registry.code,
             read=node.read,
             known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
             slowing=Slowing(self._loop, node.slow, self.assembly.note_stuck),

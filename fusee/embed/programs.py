@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import UnknownWorkflow
 from fusee.base.version import __version__
+from fusee.engine.listing import NO_CODE
 from fusee.engine.messages import stage
 from fusee.engine.run import Held
 from fusee.record.kinds import Started
@@ -68,6 +69,11 @@ class Registry:
         """Whether the engine runs no code at all."""
         return not self._by_name
 
+    @property
+    def code(self) -> list[tuple[str, str]]:
+        """The names and versions for which `find` has a workflow."""
+        return [(name, version) for name, versions in self._by_name.items() for version in versions]
+
     def versions(self, name: str) -> list[str]:
         """Return the registered versions of a name."""
         return sorted(self._by_name.get(name, {}), key=_version_order)
@@ -82,7 +88,7 @@ def _version_order(version: str) -> tuple[tuple[int, int | str], ...]:
 def _no_code(registry: Registry, run: Run, facts: RunFacts) -> Held:
     versions = ", ".join(registry.versions(facts.workflow)) or "none"
     return Held(
-        "no-code",
+        NO_CODE,
         f"run {run.key} is of {facts.workflow}@{facts.version}, which is not registered "
         f"(registered versions: {versions}); open the engine with that version",
         is_meant=registry.is_empty,  # As by a command that only brings a signal.

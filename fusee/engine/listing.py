@@ -13,6 +13,8 @@ PAGE_RUNS = 100
 
 Held = Mapping[tuple[str, int], str]
 """Why runs cannot move, by ID and ordinal. Only an engine knows."""
+NO_CODE = "no-code"
+"""Why a run is held whose workflow is not registered in its version."""
 
 
 class Wanted(msgspec.Struct, frozen=True):

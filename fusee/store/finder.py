@@ -21,7 +21,7 @@ from fusee.base.durations import instant
 from fusee.base.errors import BadQuery, EngineError, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.fold import RunRow as StoredRow
-from fusee.engine.listing import Found, RunCount
+from fusee.engine.listing import NO_CODE, Found, RunCount
 from fusee.engine.views import RunRow, RunStatus
 from fusee.record.attributes import AttributeKind, read_attributes
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
@@ -32,8 +32,10 @@ from fusee.search.words import bad
 from fusee.store.failures import is_damage
 from fusee.store.rows import check_row, one_moment
 from fusee.store.statements import (
+    CODE,
     HELD_RUNS,
     STATUSES,
+    WHY_HELD,
     Sql,
     begins_at_number,
     joined,
@@ -44,7 +46,7 @@ from fusee.store.statements import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
+    from collections.abc import Callable, Generator, Sequence
 
     from fusee.engine.listing import Held, Wanted
     from fusee.search.expressions import Condition, Order, Search
@@ -60,7 +62,7 @@ _GROUPS = {
     "status": "runs.status",
     "workflow": "runs.workflow",
     "version": "runs.version",
-    "held": "(SELECT reason FROM held WHERE held.number = runs.number)",
+    "held": WHY_HELD,
 }
 _encode_json = msgspec.json.Encoder().encode
 
@@ -113,9 +115,14 @@ class Finder:
         connection: sqlite3.Connection,
         rare_runs: int = RARE_RUNS,
         *,
+        code: Sequence[tuple[str, str]] | None = None,
         on_damage: Callable[[], object] = lambda: None,
     ) -> None:
-        """`on_damage` is called when the database proves to be damaged (RS-13)."""
+        """`code`: the workflows that are registered, with their versions; None if nobody knows.
+
+        `on_damage` is called when the database proves to be damaged (RS-13).
+        """
+        self._code = code
         self._connection = connection
         self._on_damage = on_damage
         self._rare_runs = rare_runs
@@ -143,7 +150,7 @@ class Finder:
                 found += self._execute(sql("{} LIMIT {}", leg, parameter(left)))
                 if len(found) > wanted.limit:
                     break
-            rows = [_row(values[:-2], held) for values in found[: wanted.limit]]
+            rows = [self._row(values[:-2], held) for values in found[: wanted.limit]]
         next_cursor = None
         if len(found) > wanted.limit:
             *_, number, value = found[wanted.limit - 1]
@@ -202,8 +209,12 @@ class Finder:
 
     def _execute(self, statement: Sql) -> list[Any]:
         if " held" in statement.text:  # The text has no words but ours.
-            pattern = "WITH held (number, reason) AS MATERIALIZED ({}) {}"
-            statement = sql(pattern, self._held, statement)
+            pattern = (
+                "WITH held (number, reason) AS MATERIALIZED ({}),"
+                " code (workflow, version) AS MATERIALIZED ({}) {}"
+            )
+            code = Sql(CODE, (_encode_json(self._code).decode(),))
+            statement = sql(pattern, self._held, code, statement)
         return self._connection.execute(*statement).fetchall()
 
     def _start(self, condition: Condition | None) -> _Start | None:
@@ -221,6 +232,25 @@ class Finder:
             return _Start(sql("SELECT DISTINCT number FROM ({})", found), is_rare=True)
         in_order = [start for start, is_in_order in starts if is_in_order]
         return _Start(in_order[0], is_rare=False) if in_order else None
+
+    def _row(self, values: tuple[Any, ...], held: Held) -> RunRow:
+        *columns, checksum = values
+        row = StoredRow(*columns)
+        check_row(row, checksum)
+        lacks_code = self._code is not None and (row.workflow, row.version) not in self._code
+        return RunRow(
+            row.id,
+            row.ordinal,
+            row.workflow,
+            row.version,
+            _WORDS[row.status],
+            None
+            if row.status
+            else held.get((row.id, row.ordinal), NO_CODE if lacks_code else None),
+            instant(row.started_us),
+            instant(row.closed_us) if row.closed_us else None,
+            read_attributes(row.search),
+        )
 
 
 def _held_runs(held: Held) -> Sql:
@@ -304,21 +334,4 @@ def _by_value(
         _COLUMNS,
         source,
         joined(" AND ", tests) if tests else Sql("true"),
-    )
-
-
-def _row(values: tuple[Any, ...], held: Held) -> RunRow:
-    *columns, checksum = values
-    row = StoredRow(*columns)
-    check_row(row, checksum)
-    return RunRow(
-        row.id,
-        row.ordinal,
-        row.workflow,
-        row.version,
-        _WORDS[row.status],
-        None if row.status else held.get((row.id, row.ordinal)),
-        instant(row.started_us),
-        instant(row.closed_us) if row.closed_us else None,
-        read_attributes(row.search),
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple, cast
 
+from fusee.engine.listing import NO_CODE
 from fusee.record.attributes import AttributeKind
 from fusee.record.kinds import Status
 from fusee.search.expressions import (
@@ -66,6 +67,19 @@ ON runs.id = json_extract(value, '$[0]') AND ordinal = json_extract(value, '$[1]
 """
 """The table `held` (number, reason). Only an engine knows these runs, so they come along as JSON:
 [[id, ordinal, reason], ...]"""
+CODE = "SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]') FROM json_each(?)"
+"""The table `code` (workflow, version), of JSON too. Where nobody knows what is registered that is
+null, which makes one row of NULLs: then it is false of no run that it is among them."""
+_LACKS_CODE = (
+    "(runs.status = 0 AND ((runs.workflow, runs.version) IN code) IS false"
+    " AND runs.number NOT IN (SELECT number FROM held))"
+)
+"""A run is held that the engine does not know of: it is parked, and nobody has asked for it."""
+_NO_CODE = f"'{NO_CODE}'"
+_WITHOUT_CODE = f"SELECT number FROM runs WHERE {_LACKS_CODE}"
+WHY_HELD = (
+    f"iif({_LACKS_CODE}, {_NO_CODE}, (SELECT reason FROM held WHERE held.number = runs.number))"
+)
 
 _IS_HELD = Not(IsNull(Field(HELD)))
 _IS_OPEN = IsNull(Field("closed"))
@@ -125,7 +139,8 @@ def numbers(condition: Condition) -> tuple[Sql, bool] | None:
         case IsNull() if condition == _IS_OPEN:
             return Sql(f"SELECT number FROM runs WHERE status = {STATUSES['running']}"), True
         case Not() | IsNull():
-            return (Sql("SELECT number FROM held"), False) if condition == _IS_HELD else None
+            held = Sql(f"SELECT number FROM held UNION ALL {_WITHOUT_CODE}")
+            return (held, False) if condition == _IS_HELD else None
         case _:
             return _numbers(condition)
 
@@ -145,7 +160,8 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
         isinstance(condition, Compare) and condition.how == "="
     )
     if name == HELD:
-        return sql("SELECT number FROM held WHERE {}", _compared("reason", condition)), False
+        pattern = f"SELECT number FROM held WHERE {{}} UNION ALL {_WITHOUT_CODE} AND {{}}"
+        return sql(pattern, _compared("reason", condition), _compared(_NO_CODE, condition)), False
     if name == "closed":
         test = _compared("closed_us", condition)
         return sql("SELECT number FROM runs WHERE closed_us > 0 AND {}", test), False
@@ -165,9 +181,9 @@ def _row_test(test: Test) -> Sql:
     has_none = isinstance(test, IsNull)
     if name == HELD:
         if has_none:
-            return Sql("runs.number NOT IN (SELECT number FROM held)")
-        reason = _compared("reason", test)
-        return sql("runs.number IN (SELECT number FROM held WHERE {})", reason)
+            return Sql(f"(runs.number NOT IN (SELECT number FROM held) AND NOT {_LACKS_CODE})")
+        known = sql("runs.number IN (SELECT number FROM held WHERE {})", _compared("reason", test))
+        return sql(f"({{}} OR {{}} AND {_LACKS_CODE})", known, _compared(_NO_CODE, test))
     if name == "closed":
         if has_none:
             return Sql("runs.closed_us = 0")

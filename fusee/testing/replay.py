@@ -21,6 +21,7 @@ import msgspec
 from fusee.embed.assembly import assemble_memory
 from fusee.embed.programs import Registry, loader
 from fusee.engine.core import Core
+from fusee.engine.listing import NO_CODE
 from fusee.engine.messages import view_of
 from fusee.engine.run import Finished, Held, Run
 from fusee.engine.turns import run_turns
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
     from fusee.engine.table import RunTable
     from fusee.journal.machine import Machine
 
-NO_CODE = "no-code"
 _ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CONTINUED)
 
 

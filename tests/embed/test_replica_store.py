@@ -184,7 +184,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     store, ruined = of_three(files, 0)
     stored = store.open()
     core = core_of(Seat(Group(), 0))
-    finding = Finding(core, AllApplied(), stored, lambda: None, run_here, now)
+    finding = Finding(core, AllApplied(), stored, lambda: None, run_here, now, code=())
 
     with pytest.raises(EngineError, match="malformed"):
         await finding.count(Wanted("workflow = 'w'"))

@@ -54,6 +54,7 @@ POOLS: dict[AttributeKind, tuple[Any, ...]] = {
     BOOL: (False, True),
     TIME: TIMES,
 }
+CODE = (("w", "1"), ("w", "2"), ("v", "1"))
 KEYS = {"Customer": TEXT, "Tags": LIST, "Total": NUMBER, "Paid": BOOL, "Due": TIME}
 COLUMNS = {
     "id": (TEXT, ("a", "b", "c", "ab")),
@@ -149,7 +150,7 @@ class Story:
         place = MemoryPlace()
         open_database(place, GROUP_ID, base_op=0).apply(self.log.batches)
         self.connection = place.connect()
-        self.finder = Finder(self.connection, rare_runs)
+        self.finder = Finder(self.connection, rare_runs, code=CODE)
 
     def _tell(self, spec: Spec) -> None:
         log = self.log
@@ -174,6 +175,7 @@ class Story:
             log.close(spec.id, spec.status)
         if spec.held:
             self.held[spec.id, ordinal] = spec.held  # Also of runs that have ended meanwhile.
+        held = spec.held or (None if (spec.workflow, spec.version) in CODE else "no-code")
         word = "running" if is_open else spec.status.name.lower()
         self.rows.append(
             {
@@ -183,7 +185,7 @@ class Story:
                 "workflow": Attribute(TEXT, spec.workflow),
                 "version": Attribute(TEXT, spec.version),
                 "status": Attribute(TEXT, word),
-                "held": Attribute(TEXT, spec.held) if spec.held and is_open else None,
+                "held": Attribute(TEXT, held) if held and is_open else None,
                 "started": Attribute(TIME, started_us),
                 "closed": None if is_open else Attribute(TIME, log.now_us),
             }
@@ -257,6 +259,32 @@ def test_a_count_has_each_run_that_matches_in_one_group(
 
     assert counted.total == len(rows)
     assert counted.groups == wanted
+
+
+@pytest.mark.parametrize(
+    ("code", "reasons"),
+    [
+        (CODE, {"a": "no-code", "b": "decode"}),
+        ((), {"a": "no-code", "b": "decode", "z": "no-code"}),
+        (None, {"b": "decode"}),
+    ],
+)
+def test_open_runs_are_held_whose_code_is_known_to_be_missing(
+    code: Any, reasons: dict[str, str]
+) -> None:
+    a = Spec("a", "v", "2", {}, {}, Status.RUNNING, None, 1, True)
+    runs = [a, a._replace(id="b", held="decode"), a._replace(id="c", status=Status.FAILED)]
+    story = Story(runs, rare_runs=1000)
+    finder = Finder(story.connection, code=code)
+
+    def listed(query: str) -> dict[str, str | None]:
+        return {row.id: row.held for row in finder.find(Wanted(query), story.held, 0).rows}
+
+    assert listed("held IS NOT NULL") == listed("held IN ('no-code', 'decode')") == reasons
+    assert listed("held = 'decode'") == {"b": "decode"}
+    assert listed("held IS NULL") == dict.fromkeys(set("abcz") - set(reasons))
+    groups = finder.count(Wanted("GROUP BY held"), story.held, 0).groups
+    assert groups == Counter(map(reasons.get, "abcz"))
 
 
 def test_a_run_that_is_deleted_cannot_be_found_by_its_attributes() -> None:
