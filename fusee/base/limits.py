@@ -84,7 +84,7 @@ SEARCHES_MAX = 100
 COMMIT_TRIES_MAX = 100
 """So often a query that is broken off tries to end its transaction."""
 QUERY_DEPTH_MAX = 20
-"""SQLite takes expressions of 1,000 levels, of which a condition needs a few."""
+"""SQLite's parser has 100 places. A level takes one, and a test of `started` about half of them."""
 
 # The runtime
 TURNS_PER_ITERATION_MAX = 64

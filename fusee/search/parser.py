@@ -118,7 +118,11 @@ class _Parser:
 
     def _one(self, depth: int) -> Condition:
         if depth > QUERY_DEPTH_MAX:
-            raise bad(self._query, self._word.at, f"more than {QUERY_DEPTH_MAX} levels deep")
+            text = (
+                f"more than {QUERY_DEPTH_MAX} levels deep; write it with fewer parentheses and NOTs"
+                " inside of each other, or ask in several queries"
+            )
+            raise bad(self._query, self._word.at, text)
         if self._took("NOT"):
             return Not(self._one(depth + 1))
         if self._took_symbol("("):

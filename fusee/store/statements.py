@@ -27,7 +27,7 @@ from fusee.search.expressions import (
 from fusee.search.resolve import FIELDS, HELD, kind_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from fusee.search.expressions import Condition, Test, Value
 
@@ -115,11 +115,29 @@ def where(condition: Condition) -> Sql:
         case Not(inner):
             return sql("NOT {}", where(inner))
         case All(conditions):
-            return sql("({})", joined(" AND ", map(where, conditions)))
+            return sql("({})", _chain(" AND ", conditions, where))
         case AnyOf(conditions):
-            return sql("({})", joined(" OR ", map(where, conditions)))
+            return sql("({})", _chain(" OR ", conditions, _alternative))
         case _:
             return _row_test(condition)
+
+
+def _alternative(condition: Condition) -> Sql:
+    """Return one side of an OR. An AND needs no parentheses there, which take room as well."""
+    if isinstance(condition, All):
+        return _chain(" AND ", condition.conditions, where)
+    return where(condition)
+
+
+def _chain(word: str, conditions: Iterable[Condition], said: Callable[[Condition], Sql]) -> Sql:
+    """Put the largest first: SQLite's parser has 100 places, and keeps there what came before."""
+    return joined(word, map(said, sorted(conditions, key=_size, reverse=True)))
+
+
+def _size(condition: Condition) -> int:
+    if isinstance(condition, Not):
+        return _size(condition.condition)
+    return sum(map(_size, condition.conditions)) if isinstance(condition, All | AnyOf) else 1
 
 
 def numbers(condition: Condition) -> tuple[Sql, bool] | None:

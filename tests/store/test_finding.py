@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import BadQuery, EngineError
+from fusee.base.limits import QUERY_DEPTH_MAX
 from fusee.engine.listing import Wanted
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.group import DESCRIBES, STARTS
@@ -332,6 +333,35 @@ def test_whatever_the_language_allows_is_answered(query: str, count: int) -> Non
     story = Story(runs, rare_runs=1000)
 
     assert len(story.listed(query, 1)) == count
+
+
+def nested(level: str, test: str, forks: int) -> str:
+    """Return a query that is as deep as one may be. Its outer levels have two deep sides."""
+    query = test
+    for _ in range(QUERY_DEPTH_MAX - forks):
+        query = level.format(query)
+    for _ in range(forks):
+        query = f"({query}) AND ({query}) OR run = 0"
+    return query
+
+
+@pytest.mark.parametrize("test", ["started != now", "started IN (now)", "held STARTS WITH 'n'"])
+@pytest.mark.parametrize(
+    ("level", "forks"),
+    [("run = 1 OR run = 2 AND ({})", 0), ("run = 1 AND ({})", 2), ("NOT {}", 5)],
+)
+def test_a_query_is_answered_down_to_the_last_level_that_is_allowed(
+    test: str, level: str, forks: int
+) -> None:
+    story = Story([Spec("a", "w", "1", ALL_KEYS, {}, Status.RUNNING, None, 1, True)], 1000)
+    query = nested(level, test, forks)
+
+    total = story.finder.count(Wanted(f"{query} GROUP BY held"), {}, story.log.now_us).total
+
+    for order in ("", " ORDER BY Total", " ORDER BY closed"):
+        assert len(story.listed(query + order, 1)) == total
+    with pytest.raises(BadQuery, match="levels deep; write it with fewer parentheses"):
+        story.listed(f"({query})", 1)
 
 
 @pytest.mark.parametrize("query", ["Total >= 0", "Total >= 0 ORDER BY Total"])
