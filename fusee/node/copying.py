@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
     from pathlib import Path
 
+    from fusee.engine.fold import RunKey
     from fusee.io.file_device import FileDevice
     from fusee.io.remains import Remains, WholeLog
     from fusee.log.batch import Batch
@@ -91,9 +92,9 @@ def copy_store(
     store: Database,
     origin: Origin,
     shard_count: int,
-    ids: Collection[str] | None = None,
+    keys: Collection[RunKey] | None = None,
 ) -> Copied:
-    """Make a directory with the runs of a store, or of some IDs, and a log that begins behind them.
+    """Make a directory with all or some runs of a store, and a log that begins behind them.
 
     Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
     then there is none.
@@ -101,7 +102,7 @@ def copy_store(
     new = _new_group(origin, shard_count)
 
     def fill(device: FileDevice) -> None:
-        begins_at = _build(device.directory, store, new.group_id, ids)
+        begins_at = _build(device.directory, store, new.group_id, keys)
         write_log(device, msgspec.structs.replace(new, begins_at=begins_at), ())
 
     create_directory(path, fill)
@@ -113,19 +114,19 @@ def _new_group(origin: Origin, shard_count: int) -> NewGroup:
 
 
 def _build(
-    directory: Path, store: Database, group_id: bytes, ids: Collection[str] | None
+    directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
 ) -> Checkpoint:
     """Build the run store of another group, durable, and return where it is."""
     builder = Builder(FilePlace(directory))
     try:
         for data in read_chunks(store.connection):
-            builder.add(data if ids is None else only(data, ids))
+            builder.add(data if keys is None else only(data, keys))
         built = builder.finish()
     except sqlite3.OperationalError as error:
         raise OSError(error) from error  # A full or failing disk says nothing of the old store.
     except sqlite3.DatabaseError as error:
         raise RunStoreDamaged(str(error)) from error
-    if ids is None and built.state.content != store.state.content:
+    if keys is None and built.state.content != store.state.content:
         raise RunStoreDamaged("rows are missing, or are there twice")
     # Its last batch gets another hash, as all batches do that are copied (L-4).
     applied_hash = hash128(group_id + built.state.applied_hash)

@@ -1,7 +1,7 @@
 """A sample of the runs of a directory, written as a directory of its own: for replay tests.
 
 Runs differ by workflow, version and position reached: the newest of each kind is taken, then the
-next of each. An ID comes with all of its runs, since their ordinals count on.
+next of each. Workflows take turns, so that one with many positions leaves room for the others.
 """
 
 from __future__ import annotations
@@ -9,22 +9,24 @@ from __future__ import annotations
 import time
 from collections import Counter, defaultdict
 from heapq import heappush, heappushpop
-from itertools import chain, zip_longest
+from itertools import chain, islice, zip_longest
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from fusee.engine.run import records_of
+from fusee.engine.continuing import missing_signals, signals_in
+from fusee.engine.run import Run, records_of
 from fusee.log.superblock import Origin
 from fusee.node.copying import copy_store
 from fusee.node.offline_runs import OfflineDirectory, OfflineRuns
 from fusee.record.kinds import Drawn, Scheduled
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from fusee.engine.run import Finished, Run
+    from fusee.engine.run import Finished
+    from fusee.engine.table import RunTable
 
 
 class Exported(msgspec.Struct, frozen=True):
@@ -44,17 +46,24 @@ def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
     """
 
     def copy(found: OfflineRuns) -> list[Seen]:
-        chosen = choose(found.table.all(), runs_max)
-        ids = {run.workflow_id for run in chosen}
+        chosen = choose(_standing_alone(found.table), runs_max)
+        keys = {(run.workflow_id, run.ordinal) for run in chosen}
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
-        copy_store(target, found.store, origin, superblock.shard_count, ids)
+        copy_store(target, found.store, origin, superblock.shard_count, keys)
         return chosen
 
     chosen = OfflineDirectory(source).ask(copy)
     workflows = Counter(f"{run.workflow}@{run.version}" for run in chosen)
     open_count = sum(run.is_open for run in chosen)
     return Exported(str(target), dict(workflows), len(chosen) - open_count, open_count)
+
+
+def _standing_alone(table: RunTable) -> Iterator[Run | Finished]:
+    """Leave out runs that still need the one before them (CN-3): their code has not begun."""
+    for run in table.all():
+        if not (isinstance(run, Run) and missing_signals(table, run, signals_in(run)[0])):
+            yield run
 
 
 class Seen(NamedTuple):
@@ -82,7 +91,15 @@ def choose(runs: Iterable[Run | Finished], runs_max: int) -> list[Seen]:
         else:
             heappushpop(newest, seen)
     ranks = zip_longest(*(sorted(alike[key], reverse=True) for key in sorted(alike)))
-    return [run for run in chain.from_iterable(ranks) if run is not None][:runs_max]
+    return list(islice(chain.from_iterable(map(_in_turns, ranks)), runs_max))
+
+
+def _in_turns(runs: Iterable[Seen | None]) -> Iterator[Seen]:
+    """Return the newest run of each workflow and version, then the next of each."""
+    of_code: defaultdict[tuple[str, str], list[Seen]] = defaultdict(list)
+    for run in sorted(filter(None, runs), reverse=True):
+        of_code[run.workflow, run.version].append(run)
+    return filter(None, chain.from_iterable(zip_longest(*of_code.values())))
 
 
 def _position(run: Run | Finished) -> int:

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Collection, Iterator
 
+    from fusee.engine.fold import RunKey
     from fusee.store.database import Database
     from fusee.store.places import Place
 
@@ -88,11 +89,11 @@ def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
         after = gone[-1][0].id_hash
 
 
-def only(data: bytes, ids: Collection[str]) -> bytes:
-    """Return a chunk without the runs of other IDs."""
+def only(data: bytes, keys: Collection[RunKey]) -> bytes:
+    """Return a chunk without other runs, and without what is left of other IDs."""
     chunk = _decode(data)
-    hashes = {hash_of_id(workflow_id) for workflow_id in ids}
-    runs = [run for run in chunk.runs if run[0].id in ids]
+    hashes = {hash_of_id(workflow_id) for workflow_id, _ in keys}
+    runs = [run for run in chunk.runs if (run[0].id, run[0].ordinal) in keys]
     return _encode(Chunk(chunk.state, runs, [row for row in chunk.gone if row.id_hash in hashes]))
 
 

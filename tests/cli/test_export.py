@@ -31,6 +31,12 @@ async def waits(ctx: Context) -> None:
     await ctx.wait_for(go)
 
 
+@workflow
+async def counts(ctx: Context, left: int) -> None:
+    await ctx.wait_for(go)
+    return ctx.continue_as_new(left - 1)
+
+
 async def fill(directory) -> None:
     async with Engine.open(directory, workflows=[steps, waits]) as engine:
         for number in range(30):
@@ -55,10 +61,46 @@ def test_a_sample_holds_one_of_each_kind_before_a_second_and_replays(fusee, tmp_
     assert exported["workflows"] == {"steps@1": 3, "waits@1": 1}
     listed = fusee("runs", "list", "--dir", tmp_path / "few", "-o", "json")
     ids = {(run["id"], run["ordinal"]) for run in json.loads(listed.stdout)["runs"]}
-    assert {("long", 1), ("open", 1), ("usual-3", 2), ("usual-3", 1), ("usual-29", 1)} == ids
+    assert {("long", 1), ("open", 1), ("usual-3", 2), ("usual-29", 1)} == ids
     replays = Replayer([steps, waits]).replay_dir(tmp_path / "few")
     replays.raise_if_different()
-    assert replays.same == 5
+    assert replays.same == 4
+
+
+def test_a_workflow_with_many_positions_leaves_room_for_the_others(fusee, tmp_path):
+    async def fill_with_positions():
+        async with Engine.open(tmp_path / "data", workflows=[steps, waits]) as engine:
+            await engine.start(waits, "open")
+            for count in range(5):
+                await engine.run(steps, f"r{count}", count)
+
+    asyncio.run(fill_with_positions())
+
+    fusee("export", tmp_path / "few", "--sample", 3, "--dir", tmp_path / "data")
+
+    listed = fusee("runs", "list", "--dir", tmp_path / "few", "-o", "json")
+    assert [run["id"] for run in json.loads(listed.stdout)["runs"]] == ["r4", "r3", "open"]
+
+
+def test_runs_of_a_chain_count_one_by_one_and_replay_without_those_before(fusee, tmp_path):
+    async def fill_with_chain():
+        async with Engine.open(tmp_path / "data", workflows=[counts]) as engine:
+            run = await engine.start(counts, "a", 5)
+            await run.signal("unread", 1)
+            for _ in range(5):
+                await engine.get(counts, "a").signal(go)
+            while (await engine.count()).total < 6:
+                pass
+
+    asyncio.run(fill_with_chain())
+
+    done = fusee("export", tmp_path / "few", "--sample", 2, "--dir", tmp_path / "data")
+
+    assert "2 runs of 1 workflows" in done.stdout
+    assert fusee("runs", "count", "--dir", tmp_path / "few").stdout == "2\n"
+    replays = Replayer([counts]).replay_dir(tmp_path / "few")
+    replays.raise_if_different()
+    assert replays.same == 2
 
 
 def test_nothing_of_a_deleted_run_goes_along(fusee, tmp_path):
@@ -92,7 +134,7 @@ def test_a_replica_gives_what_was_decided_and_its_store_has(fusee, tmp_path):
     listed = fusee("runs", "list", "--query", "id = 'long'", "--dir", tmp_path / "data")
 
     assert "4 runs of 2 workflows (3 closed, 1 open)" in done.stdout, done.stderr
-    assert Replayer([steps, waits]).replay_dir(tmp_path / "few").same == 5
+    assert Replayer([steps, waits]).replay_dir(tmp_path / "few").same == 4
     assert "long" in listed.stdout
     assert "other replicas may know more" in listed.stderr
 

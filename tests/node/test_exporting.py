@@ -1,4 +1,4 @@
-"""What a sample of runs is chosen from need not find room in memory."""
+"""Which runs a sample is chosen from, and that they need not find room in memory."""
 
 from __future__ import annotations
 
@@ -8,12 +8,17 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import Ordinal
 from fusee.base.limits import MIB
 from fusee.engine.run import Finished
-from fusee.node.exporting import choose
-from fusee.record.kinds import Status
-from sim.store.run_log import RunLog
+from fusee.log.superblock import Origin
+from fusee.node.copying import copy_store
+from fusee.node.exporting import choose, export_sample
+from fusee.record.kinds import SignalReceived, Status
+from fusee.store.opening import open_database
+from fusee.store.places import MemoryPlace
+from sim.store.run_log import GROUP_ID, SHARD_COUNT, RunLog
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
 
 def runs(count: int, size_bytes: int) -> Iterator[Finished]:
@@ -36,3 +41,18 @@ def test_journals_are_let_go_of_one_by_one() -> None:
 
     assert [run.workflow_id for run in chosen] == [f"r{99 - rank}" for rank in range(30)]
     assert peak_bytes < 15 * MIB
+
+
+def test_a_run_that_has_yet_to_take_over_signals_is_left_out(tmp_path: Path) -> None:
+    log = RunLog()
+    log.start("a")
+    log.add("a", SignalReceived(1, "go", "s", b"", log.now_us))
+    log.go_on("a", unread=1)
+    store = open_database(MemoryPlace(), GROUP_ID, base_op=0)
+    store.apply([log.seal()])
+    copy_store(tmp_path / "data", store, Origin("copied", 5, GROUP_ID), SHARD_COUNT)
+    store.close()
+
+    exported = export_sample(tmp_path / "data", tmp_path / "few", 5)
+
+    assert (exported.closed, exported.open) == (1, 0)
