@@ -30,7 +30,7 @@ from fusee.cli.group_target import (
     no_replica,
     nobody_answers,
 )
-from fusee.cli.options import output_option
+from fusee.cli.options import Seconds, output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
 from fusee.wire.operators import AskHistory, History, ViewBegun
 
@@ -47,7 +47,7 @@ _CLEAR = "\x1b[H\x1b[2J"
 @click.option(
     "--watch",
     "every_s",
-    type=click.FloatRange(min=0.1),
+    type=Seconds(0.1),
     metavar="SECONDS",
     help="Look again every so often, until Ctrl-C. JSON is then one line a look.",
 )

@@ -16,7 +16,7 @@ import msgspec
 import fusee
 from fusee.cli.exits import ExitCode
 from fusee.cli.loading import load_workflows
-from fusee.cli.options import dir_option, output_option
+from fusee.cli.options import Seconds, dir_option, output_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv
 from fusee.cli.reload import run_reloading
 from fusee.cli.stops import StopRequests
@@ -52,7 +52,7 @@ class Opened(msgspec.Struct, frozen=True):
 @click.option(
     "--drain",
     "drain_s",
-    type=click.FloatRange(min=0),
+    type=Seconds(0),
     default=10.0,
     show_default=True,
     metavar="SECONDS",

@@ -17,6 +17,8 @@ from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.files import Files
 from fusee.cli.options import (
+    TEXT,
+    Seconds,
     dir_option,
     output_option,
     run_argument,
@@ -96,9 +98,11 @@ class Listing:
 @click.command("list")
 @query_option
 @click.option("--status", type=click.Choice(STATUSES), help="Only runs of this status.")
-@click.option("--workflow", metavar="NAME[@VERSION]", help="Only runs of this workflow.")
+@click.option("--workflow", type=TEXT, metavar="NAME[@VERSION]", help="Only runs of this workflow.")
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the first N.")
-@click.option("--cursor", metavar="CURSOR", help="Go on where a list with --limit has ended.")
+@click.option(
+    "--cursor", type=TEXT, metavar="CURSOR", help="Go on where a list with --limit has ended."
+)
 @dir_option
 @timeout_option
 @output_option
@@ -162,7 +166,7 @@ def count(query: str, directory: Path, timeout_s: float, output: str) -> None:
 @click.option(
     "--every",
     "period_s",
-    type=click.FloatRange(min=0.1),
+    type=Seconds(0.1),
     default=1.0,
     show_default=True,
     metavar="SECONDS",

@@ -18,7 +18,7 @@ from fusee.admin.judgement import judge
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.group_target import failure_of_call
-from fusee.cli.options import waiting_option
+from fusee.cli.options import Seconds, waiting_option
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.operators import GRACE_MS_MAX, Begun, Drain, HandOver, LeaveView, No
 
@@ -36,7 +36,7 @@ lead_timeout_option = waiting_option("How long to wait for the new primary.", 10
 grace_option = click.option(
     "--grace",
     "grace_s",
-    type=click.FloatRange(min=0, max=GRACE_MS_MAX / 1000),
+    type=Seconds(0, GRACE_MS_MAX / 1000),
     default=HANDOVER_GRACE_S,
     show_default=True,
     metavar="SECONDS",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -15,6 +16,8 @@ from fusee.cli.output import FORMATS, TABLE
 F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_DIR = Path(".fusee")
+SECONDS_MAX = 1_000_000
+"""A socket waits for 2**31 ms at most."""
 
 output_option = click.option(
     "-o",
@@ -36,12 +39,28 @@ dir_option = click.option(
 )
 
 
-def waiting_option(text: str, default_s: float, max_s: float | None = None) -> Callable[[F], F]:
+class Seconds(click.FloatRange):
+    """How long something takes or waits."""
+
+    def __init__(self, min_s: float, max_s: float = SECONDS_MAX, *, min_open: bool = False) -> None:
+        super().__init__(min_s, max_s, min_open=min_open)
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> float:
+        """Return the number. Fails as wrong usage."""
+        seconds: float = super().convert(value, param, ctx)
+        if math.isnan(seconds):  # It is neither below nor above a range.
+            self.fail(f"{value} is no number of seconds", param, ctx)
+        return seconds
+
+
+def waiting_option(text: str, default_s: float, max_s: float = SECONDS_MAX) -> Callable[[F], F]:
     """Return the option `--timeout` of a command that waits for something, which `text` says."""
     return click.option(
         "--timeout",
         "timeout_s",
-        type=click.FloatRange(min=0, max=max_s, min_open=True),
+        type=Seconds(0, max_s, min_open=True),
         default=default_s,
         show_default=True,
         metavar="SECONDS",
@@ -75,6 +94,15 @@ class _Checked(_TextType):
             self.fail(str(error), param, ctx)
 
 
+def _unicode(value: str) -> str:
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise ValueError(f"{value[:40]!r} holds bytes that are no UTF-8") from None
+    return value
+
+
+TEXT = _Checked("text", _unicode)
 RUN_ID = _Checked("id", check_id)
 NAME = _Checked("name", check_name)
 SIGNAL_ID = _Checked("signal id", lambda value: check_id(value, what="signal's ID"))

@@ -8,16 +8,21 @@ means the same on every page.
 from __future__ import annotations
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
 from fusee.base.checksum import hash128
+from fusee.base.durations import LATEST_US
 from fusee.base.errors import BadQuery
+from fusee.record.attributes import AttributeKind
 from fusee.search.expressions import text_of
 
 if TYPE_CHECKING:
     from fusee.search.expressions import Search
+
+_Whole = Annotated[int, msgspec.Meta(le=2**63 - 1)]
+"""A cursor comes from outside, and may hold a larger number than SQLite takes."""
 
 
 class Cursor(msgspec.Struct, frozen=True, array_like=True):
@@ -28,10 +33,10 @@ class Cursor(msgspec.Struct, frozen=True, array_like=True):
     """
 
     query_hash: bytes
-    now_us: int
-    number: int
-    value: str | int | float | None = None
-    keys: dict[str, int] = {}
+    now_us: Annotated[int, msgspec.Meta(ge=0, le=LATEST_US)]
+    number: _Whole
+    value: str | _Whole | float | None = None
+    keys: dict[str, AttributeKind] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode

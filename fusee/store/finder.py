@@ -73,7 +73,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
     def __init__(self, connection: sqlite3.Connection, declared: Mapping[str, int]) -> None:
         self._execute = connection.execute
         self._declared = declared
-        self.asked: dict[str, int] = {}
+        self.asked: dict[str, AttributeKind] = {}
         """Those that were looked for, with one of their kinds."""
 
     def __getitem__(self, name: str) -> frozenset[AttributeKind]:

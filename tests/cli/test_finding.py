@@ -76,6 +76,19 @@ def test_a_query_that_makes_no_sense_is_wrong_usage_and_shows_the_place(fusee, s
     assert "^" in result.stderr
 
 
+def test_bytes_that_are_no_text_and_times_that_are_none_are_wrong_usage(fusee, sizes):
+    directory, _ = sizes
+    wrong = [("list", option, "\udcff") for option in ("--workflow", "--cursor")]
+    for seconds in ("inf", "nan", "1e300"):
+        wrong += [("list", "--timeout", seconds), ("watch", "r1", "--every", seconds)]
+
+    for *words, option, value in wrong:
+        result = fusee("runs", *words, option, value, "--dir", directory)
+
+        assert result.exit_code == 2, (option, value)
+        assert f"Invalid value for '{option}'" in result.stderr
+
+
 def test_runs_are_counted_by_group(fusee, shop_dir):
     with live(shop_dir):
         one = fusee("runs", "count", "--query", "workflow = 'checkout'", "--dir", shop_dir)

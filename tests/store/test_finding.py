@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from fusee.base.errors import BadQuery, EngineError
 from fusee.base.limits import QUERY_DEPTH_MAX
@@ -17,6 +18,7 @@ from fusee.engine.listing import Wanted
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.group import DESCRIBES, STARTS
 from fusee.record.kinds import Described, Started, Status
+from fusee.search.cursor import cursor_text, read_cursor
 from fusee.search.expressions import (
     Among,
     Between,
@@ -32,6 +34,7 @@ from fusee.search.expressions import (
     Value,
     text_of,
 )
+from fusee.search.parser import parse
 from fusee.store.finder import Finder
 from fusee.store.opening import open_database
 from fusee.store.places import FilePlace, MemoryPlace
@@ -316,6 +319,18 @@ def test_a_cursor_goes_on_with_its_own_query_only() -> None:
         story.finder.find(Wanted("status = 'failed'", 2, page.cursor), {}, 0)
     with pytest.raises(BadQuery, match="no cursor"):
         story.finder.find(Wanted("status = 'running'", 2, "what"), {}, 0)
+
+
+@pytest.mark.parametrize(
+    "forged", [{"number": 2**63}, {"value": 2**63}, {"now_us": 2**63 - 1}, {"keys": {"Total": 9}}]
+)
+def test_a_cursor_with_values_that_no_list_returns_is_none(forged: dict[str, Any]) -> None:
+    story = Story([Spec("a", "w", "1", ALL_KEYS, {}, Status.RUNNING, None, 1, True)], 1000)
+    query = "started < now + 100000d ORDER BY Total"
+    cursor = read_cursor(str(story.finder.find(Wanted(query, 1), {}, 0).cursor), parse(query))
+
+    with pytest.raises(BadQuery, match="is no cursor"):
+        story.finder.find(Wanted(query, 1, cursor_text(replace(cursor, **forged))), {}, 0)
 
 
 @pytest.mark.parametrize(
