@@ -1,9 +1,8 @@
-"""`fusee runs list`, `count` and `watch`: which runs there are, and what becomes of one."""
+"""`fusee runs list` and `count`: which runs there are."""
 
 from __future__ import annotations
 
 import functools
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,18 +10,15 @@ from typing import Any
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, AskRun, AskRuns, Counted, Runs, Shown
+from fusee.admin.messages import AskCount, AskRuns, Counted, Runs
 from fusee.base.errors import BadQuery
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.files import Files
 from fusee.cli.options import (
     TEXT,
-    Seconds,
     dir_option,
     output_option,
-    run_argument,
-    run_option,
     timeout_option,
 )
 from fusee.cli.output import (
@@ -33,12 +29,11 @@ from fusee.cli.output import (
     print_note,
     print_table,
     print_tsv,
-    visible,
 )
 from fusee.cli.output import timestamp as shown_time
 from fusee.cli.target import Target
 from fusee.engine.listing import Wanted
-from fusee.engine.views import RunInfo, RunRow, RunStatus
+from fusee.engine.views import RunRow, RunStatus
 from fusee.search.expressions import (
     Compare,
     Condition,
@@ -158,73 +153,6 @@ def count(query: str, directory: Path, timeout_s: float, output: str) -> None:
             print_table((name.upper(), "RUNS"), cells, numbers=("RUNS",))
     if not isinstance(found, Counted):
         print_files_notes(directory, files.reports)
-
-
-@click.command("watch")
-@run_argument
-@run_option
-@click.option(
-    "--every",
-    "period_s",
-    type=Seconds(0.1),
-    default=1.0,
-    show_default=True,
-    metavar="SECONDS",
-    help="How often to look.",
-)
-@dir_option
-@timeout_option
-@output_option
-def watch(
-    workflow_id: str,
-    ordinal: int | None,
-    period_s: float,
-    directory: Path,
-    timeout_s: float,
-    output: str,
-) -> None:
-    """Print a line whenever a run has moved, until it has ended, or the last that continues it.
-
-    Ends with 0 when the run has completed, and with 1 when it has ended in any other way.
-    """
-    target = Target(directory, timeout_s)
-    said = None
-    while True:
-        info = target.ask(AskRun(workflow_id, ordinal), Shown, lambda: _nobody(directory)).info
-        ordinal = info.ordinal  # A later run of the ID is another one.
-        line = state_of(info)
-        if line != said:
-            said = line
-            if output == JSON:
-                click.echo(msgspec.json.encode(info))
-            elif output == TSV:
-                print_tsv(line, ())
-            else:
-                click.echo(visible("  ".join(line)).rstrip())
-        if info.continued_as is not None:
-            ordinal = info.continued_as
-            continue
-        if info.closed_at is not None:
-            if info.status != RunStatus.COMPLETED:
-                raise click.exceptions.Exit(ExitCode.FAILED)
-            return
-        time.sleep(period_s)
-
-
-def state_of(info: RunInfo) -> tuple[str, ...]:
-    """Say where a run is, in one line."""
-    what = [f"{op.kind} '{op.name}' (position {op.position})" for op in info.pending]
-    waits = f"waits for {', '.join(what)}" if what else ""
-    held = f"held ({info.held})" if info.held else ""
-    return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
-
-
-def _nobody(directory: Path) -> Shown:
-    raise CommandFailed(
-        ExitCode.UNAVAILABLE,
-        f"no process has {directory} open, so no run moves: start your application, or look at the"
-        " run with `fusee runs show`",
-    )
 
 
 # ---------------------------------------------------------------- queries

@@ -23,7 +23,8 @@ from fusee.cli.bulk import Bulk, bulk_options, for_each
 from fusee.cli.delete import delete
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.files import show_files, signal_files
-from fusee.cli.finding import combined, count, list_, print_files_notes, watch
+from fusee.cli.finding import combined, count, list_, print_files_notes
+from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
     NAME,
     RUN_ID,
@@ -38,6 +39,7 @@ from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv
 from fusee.cli.show import JOURNAL_HEADER, journal_cells, print_run
 from fusee.cli.target import Target
 from fusee.cli.tree import tree
+from fusee.cli.watch import watch
 from fusee.record.payload import codec_for
 
 
@@ -65,9 +67,15 @@ def show(
     timeout_s: float,
     output: str,
 ) -> None:
-    """Show one run: its status, what it waits for, and with --journal all it did."""
-    found = Target(directory, timeout_s).ask(
-        AskRun(workflow_id, ordinal), Shown, lambda: show_files(directory, workflow_id, ordinal)
+    """Show a run (ID or ID/N): its status, what it waits for, and with --journal all it did."""
+    target = Target(directory, timeout_s)
+    found = ask_of_run(
+        target,
+        workflow_id,
+        ordinal,
+        lambda name, number: target.ask(
+            AskRun(name, number), Shown, lambda: show_files(directory, name, number)
+        ),
     )
     shown = found if isinstance(found, Shown) else found.answer
     info, journal = shown.info, shown.journal

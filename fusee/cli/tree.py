@@ -8,7 +8,7 @@ import click
 
 from fusee.admin.messages import AskTree, Grown
 from fusee.cli.files import tree_files
-from fusee.cli.finding import print_files_notes, state_of
+from fusee.cli.finding import print_files_notes
 from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
     dir_option,
@@ -19,6 +19,7 @@ from fusee.cli.options import (
 )
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.target import Target
+from fusee.cli.watch import state_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

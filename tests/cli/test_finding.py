@@ -133,6 +133,18 @@ def test_watching_goes_on_with_the_run_that_continues_another(fusee, tmp_path):
     assert lines_of(watched) == ["a/1  continued", "a/2  continued", "a/3  completed"]
 
 
+def test_a_run_is_watched_and_shown_by_the_name_that_is_printed(fusee, shop_dir):
+    with live(shop_dir):
+        watched = fusee("runs", "watch", "order-2/1", "--dir", shop_dir)
+        from_owner = fusee("runs", "show", "order-2/1", "--dir", shop_dir)
+        missing = fusee("runs", "show", "order-2/2", "--dir", shop_dir)
+    from_files = fusee("runs", "show", "order-2/1", "--dir", shop_dir)
+
+    assert lines_of(watched) == ["order-2/1  completed"]
+    assert lines_of(from_owner)[0] == lines_of(from_files)[0] == "order-2/1  checkout@1  completed"
+    assert missing.exit_code == 9
+
+
 def stopped(error):
     """Return what is told when the third of some runs ends a command."""
 

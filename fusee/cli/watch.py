@@ -1,0 +1,96 @@
+"""`fusee runs watch`: what becomes of one run."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import click
+import msgspec
+
+from fusee.admin.messages import AskRun, Shown
+from fusee.cli.exits import CommandFailed, ExitCode
+from fusee.cli.naming import ask_of_run
+from fusee.cli.options import (
+    Seconds,
+    dir_option,
+    output_option,
+    run_argument,
+    run_option,
+    timeout_option,
+)
+from fusee.cli.output import JSON, TSV, print_tsv, visible
+from fusee.cli.target import Target
+from fusee.engine.views import RunInfo, RunStatus
+
+
+@click.command("watch")
+@run_argument
+@run_option
+@click.option(
+    "--every",
+    "period_s",
+    type=Seconds(0.1),
+    default=1.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="How often to look.",
+)
+@dir_option
+@timeout_option
+@output_option
+def watch(
+    workflow_id: str,
+    ordinal: int | None,
+    period_s: float,
+    directory: Path,
+    timeout_s: float,
+    output: str,
+) -> None:
+    """Print a line whenever a run has moved, until it has ended, or the last that continues it.
+
+    The run is ID or ID/N. Ends with 0 when it has completed, and with 1 when it has ended in any
+    other way.
+    """
+    target = Target(directory, timeout_s)
+
+    def look(name: str, number: int | None) -> RunInfo:
+        return target.ask(AskRun(name, number), Shown, lambda: _nobody(directory)).info
+
+    info = ask_of_run(target, workflow_id, ordinal, look)
+    said = None
+    while True:
+        line = state_of(info)
+        if line != said:
+            said = line
+            if output == JSON:
+                click.echo(msgspec.json.encode(info))
+            elif output == TSV:
+                print_tsv(line, ())
+            else:
+                click.echo(visible("  ".join(line)).rstrip())
+        if info.continued_as is not None:
+            info = look(info.id, info.continued_as)
+            continue
+        if info.closed_at is not None:
+            if info.status != RunStatus.COMPLETED:
+                raise click.exceptions.Exit(ExitCode.FAILED)
+            return
+        time.sleep(period_s)
+        info = look(info.id, info.ordinal)  # A later run of the ID is another one.
+
+
+def state_of(info: RunInfo) -> tuple[str, ...]:
+    """Say where a run is, in one line."""
+    what = [f"{op.kind} '{op.name}' (position {op.position})" for op in info.pending]
+    waits = f"waits for {', '.join(what)}" if what else ""
+    held = f"held ({info.held})" if info.held else ""
+    return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
+
+
+def _nobody(directory: Path) -> Shown:
+    raise CommandFailed(
+        ExitCode.UNAVAILABLE,
+        f"no process has {directory} open, so no run moves: start your application, or look at the"
+        " run with `fusee runs show`",
+    )
