@@ -22,7 +22,7 @@ from fusee.search.expressions import text_of
 
 if TYPE_CHECKING:
     from fusee.cli.target import Target
-    from fusee.engine.views import RunRow
+    from fusee.engine.fold import RunKey
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
@@ -85,7 +85,7 @@ def for_each(
     target: Target,
     bulk: Bulk,
     what: str,
-    act: Callable[[RunRow], object],
+    act: Callable[[RunKey], object],
     how_to_go_on: str = "",
 ) -> int:
     """Do something to all runs of a query, in its order; return to how many. Fails as `each`."""
@@ -96,13 +96,15 @@ def for_each(
 
     in_any_order = msgspec.structs.replace(parsed(bulk.query), order=None)
     total = target.ask(AskCount(text_of(in_any_order)), Counted, nobody).count.total
-    if total and not bulk.is_agreed:
-        if not sys.stdin.isatty():
-            text = f"{total} runs match; add --yes to {what}"
-            raise CommandFailed(ExitCode.USAGE, text)
-        click.confirm(f"{what}: {total} runs?", abort=True, err=True)
-    rows = Listing(target, bulk.query).rows(None)
-    named = ((f"{row.id}/{row.ordinal}", row) for row in rows)
+    if not total:
+        return 0
+    if not bulk.is_agreed and not sys.stdin.isatty():
+        raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
+    # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
+    runs = [(row.id, row.ordinal) for row in Listing(target, bulk.query).rows(None)]
+    if runs and not bulk.is_agreed:
+        click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
+    named = ((f"{run[0]}/{run[1]}", run) for run in runs)
     return each(named, act, bulk.pause_s, how_to_go_on)
 
 

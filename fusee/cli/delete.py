@@ -78,9 +78,7 @@ def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, RunDel
 
 
 def _delete_all(target: Target, bulk: Bulk, output: str) -> None:
-    done = for_each(
-        target, bulk, "delete them for good", lambda row: _delete(target, row.id, row.ordinal)
-    )
+    done = for_each(target, bulk, "delete them for good", lambda run: _delete(target, *run))
     if output == JSON:
         print_json({"deleted": done})
     elif output == TSV:

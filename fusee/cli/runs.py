@@ -145,7 +145,7 @@ def signal(
         target,
         Bulk(combined(query, "running", None), pause_s, is_agreed),
         f"send them signal {name!r}",
-        lambda row: _send(target, SendSignal(row.id, name, payload, unique, row.ordinal)),
+        lambda run: _send(target, SendSignal(run[0], name, payload, unique, run[1])),
         f"; to go on, repeat the command with --id {unique}, and no run gets the signal twice",
     )
     if output == JSON:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+from contextlib import contextmanager
 
 import pytest
 
@@ -184,6 +186,38 @@ def test_a_signal_goes_to_all_running_runs_of_a_query_once(fusee, sizes):
     assert lines_of(fusee("runs", "count", "--query", "status='running'", "--dir", directory)) == [
         "2"
     ]
+
+
+@contextmanager
+def asking(start_fusee, *arguments):
+    """Let a command at a terminal come to its question; agree when the block ends."""
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "rb") as stdin:
+        process = start_fusee(*arguments, stdin=stdin)
+        process.question = ""
+        while not process.question.endswith("]"):
+            process.question += process.stderr.read(1) or pytest.fail(process.question)
+        yield process
+        keys.write(b"y\n")
+        process.wait(300)
+
+
+def end(owner, workflow_id):
+    run = owner.engine.get(sized, workflow_id)
+    owner.call(lambda: run.signal("go"))
+    owner.call(lambda: run.result(timeout=300))
+
+
+def test_a_run_that_comes_to_match_while_somebody_is_asked_is_left_alone(start_fusee, sizes):
+    directory, owner = sizes
+    end(owner, "r0")
+
+    with asking(start_fusee, "runs", "delete", "--query", "run > 0", "--dir", directory) as command:
+        end(owner, "r1")
+
+    assert "1 runs?" in command.question
+    assert command.stdout.read() == "deleted 1 runs\n"
+    assert owner.call(lambda: owner.engine.count("id = 'r1'")).total == 1
 
 
 def test_a_signal_to_many_needs_an_owner_and_a_rate_that_is_one(fusee, shop_dir):
