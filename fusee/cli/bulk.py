@@ -16,9 +16,9 @@ import msgspec
 
 from fusee.admin.messages import AskCount, Counted
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
-from fusee.cli.finding import Listing, parsed
+from fusee.cli.finding import Listing, is_there, parsed
 from fusee.cli.output import print_note
-from fusee.search.expressions import text_of
+from fusee.search.expressions import as_of, text_of
 
 if TYPE_CHECKING:
     from fusee.cli.target import Target
@@ -101,11 +101,23 @@ def for_each(
     if not bulk.is_agreed and not sys.stdin.isatty():
         raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
     # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
-    runs = [(row.id, row.ordinal) for row in Listing(target, bulk.query).rows(None)]
+    runs, still_matches = _chosen(target, bulk.query)
     if runs and not bulk.is_agreed:
         click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
-    return each(named, act, bulk.pause_s, how_to_go_on)
+    return each(named, act, bulk.pause_s, how_to_go_on, still_matches)
+
+
+def _chosen(target: Target, query: str) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
+    """Return the runs of a query, and what says whether one of them still matches."""
+    # Else runs would grow too old for `started > now - 1h` while they wait for their turn.
+    search = as_of(parsed(query), time.time_ns() // 1000)
+    runs: list[RunKey] = []
+    keys: dict[str, int] = {}  # The last run that has one may go: that is no mistake in the query.
+    for row in Listing(target, text_of(search)).rows(None):
+        runs.append((row.id, row.ordinal))
+        keys |= {name: int(value.kind) for name, value in row.attributes.items() if name in query}
+    return runs, lambda run: is_there(target, *run, search.where, keys)
 
 
 def each(
@@ -113,13 +125,14 @@ def each(
     act: Callable[[T], object],
     pause_s: float = 0.0,
     how_to_go_on: str = "",
+    still_matches: Callable[[T], bool] = lambda _: True,
 ) -> int:
     """Do something to runs, which come with their names; return to how many.
 
     Those that refuse it are named, and then the command fails. One that is cut off says after how
     many runs, and how to go on.
     """
-    done = refused = 0
+    done = refused = skipped = 0
     where = ""
     due_s = time.monotonic()
     try:
@@ -128,8 +141,11 @@ def each(
             time.sleep(max(0.0, due_s - time.monotonic()))
             due_s = max(due_s + pause_s, time.monotonic())
             try:
-                act(run)
-                done += 1
+                if still_matches(run):
+                    act(run)
+                    done += 1
+                else:
+                    skipped += 1
             except CommandFailed as failure:
                 if failure.exit_code not in _REFUSALS:
                     raise
@@ -145,6 +161,9 @@ def each(
             raise
         text = f"after {done} runs{where}: {failed.message}{how_to_go_on}"
         raise CommandFailed(ExitCode(failed.exit_code), text) from None
+    finally:
+        if skipped:
+            print_note(f"skipped {skipped} runs that no longer match")
     if refused:
         text = f"{done} runs done, {refused} refused{how_to_go_on}"
         raise CommandFailed(ExitCode.FAILED, text)

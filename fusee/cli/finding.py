@@ -61,7 +61,9 @@ query_option = click.option(
 class Listing:
     """Reads a list page by page, from the owner or from the files."""
 
-    def __init__(self, target: Target, query: str) -> None:
+    def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
+        """`keys` are those of `Wanted`."""
+        self._keys = keys or {}
         self._target = target
         self._query = query
         self._files = Files(target.directory)
@@ -78,7 +80,7 @@ class Listing:
         self.cursor = cursor
         while limit is None or limit > 0:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
-            wanted = Wanted(self._query, size, self.cursor)
+            wanted = Wanted(self._query, size, self.cursor, self._keys)
             otherwise = functools.partial(self._files.find, wanted)
             found = self._target.ask(AskRuns(wanted), Runs, otherwise)
             self.is_live = isinstance(found, Runs)
@@ -88,6 +90,20 @@ class Listing:
                 limit -= len(found.rows)
             if found.cursor is None:
                 return
+
+
+def is_there(
+    target: Target,
+    workflow_id: str,
+    ordinal: int | None = None,
+    where: Condition | None = None,
+    keys: dict[str, int] | None = None,
+) -> bool:
+    """Return whether an ID has a run, or this one, that passes a condition."""
+    tests = [Compare(Field("id"), "=", workflow_id)]
+    if ordinal is not None:
+        tests.append(Compare(Field("run"), "=", ordinal))
+    return any(Listing(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
 
 
 @click.command("list")

@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import RunNotFound
 from fusee.cli.exits import CommandFailed, ExitCode
-from fusee.cli.finding import Listing
-from fusee.search.expressions import Compare, Field, Search, narrowed, text_of
+from fusee.cli.finding import is_there
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,23 +30,16 @@ def ask_of_run(
     if ordinal is not None or match is None:
         return ask(text, ordinal)
     workflow_id, number = match[1], int(match[2])
-    if not _is_there(target, workflow_id, number):
+    if not is_there(target, workflow_id, number):
         try:
             return ask(text, None)
         except (CommandFailed, RunNotFound) as error:
             if isinstance(error, CommandFailed) and error.exit_code != ExitCode.NOT_FOUND:
                 raise
-    elif _is_there(target, text):
+    elif is_there(target, text):
         raise CommandFailed(
             ExitCode.USAGE,
             f"{text!r} is an ID, and run {number} of the ID {workflow_id!r} as well: say which run"
             " of which ID with --run",
         )
     return ask(workflow_id, number)
-
-
-def _is_there(target: Target, workflow_id: str, ordinal: int | None = None) -> bool:
-    tests = [Compare(Field("id"), "=", workflow_id)]
-    if ordinal is not None:
-        tests.append(Compare(Field("run"), "=", ordinal))
-    return any(Listing(target, text_of(narrowed(Search(), tests))).rows(1))

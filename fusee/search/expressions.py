@@ -134,6 +134,31 @@ def narrowed(search: Search, tests: Sequence[Condition]) -> Search:
     return Search(All(where), search.order, search.group)
 
 
+def as_of(search: Search, now_us: int) -> Search:
+    """Return a query in which `now` is one moment, whenever it is asked."""
+
+    def value(found: Value) -> Value:
+        return Instant(now_us + found.offset_us) if isinstance(found, Now) else found
+
+    def condition(found: Condition) -> Condition:
+        match found:
+            case Not(inner):
+                return Not(condition(inner))
+            case All(conditions) | AnyOf(conditions):
+                return type(found)(tuple(map(condition, conditions)))
+            case Compare(field, how, one):
+                return Compare(field, how, value(one))
+            case Among(field, values):
+                return Among(field, tuple(map(value, values)))
+            case Between(field, low, high):
+                return Between(field, value(low), value(high))
+            case _:
+                return found
+
+    where = None if search.where is None else condition(search.where)
+    return Search(where, search.order, search.group)
+
+
 def text_of(search: Search) -> str:
     """Return the text of a query, which parses to an equal one."""
     parts: list[str] = []

@@ -220,6 +220,37 @@ def test_a_run_that_comes_to_match_while_somebody_is_asked_is_left_alone(start_f
     assert owner.call(lambda: owner.engine.count("id = 'r1'")).total == 1
 
 
+def test_a_run_that_no_longer_matches_is_skipped_and_counted(start_fusee, sizes):
+    directory, owner = sizes
+    asked = ("runs", "signal", "--query", "Size < 3", "go", "--dir", directory)
+
+    with asking(start_fusee, *asked) as command:
+        end(owner, "r1")
+
+    assert (command.returncode, command.stdout.read()) == (0, "signalled 2 runs (durable)\n")
+    assert "skipped 1 runs that no longer match" in command.stderr.read()
+
+
+def test_each_run_is_looked_at_when_those_before_it_are_done(capsys):
+    done = []
+
+    each([("a", 1), ("b", 2), ("c", 3)], done.append, still_matches=lambda n: n - 1 not in done)
+
+    assert done == [1, 3]
+    assert capsys.readouterr().err == "note: skipped 1 runs that no longer match\n"
+
+
+def test_a_command_goes_on_when_it_has_deleted_the_last_run_with_an_attribute(fusee, shop_dir):
+    with live(shop_dir, [sized]) as owner:
+        owner.start(sized, "r1", 1)
+        end(owner, "r1")
+        query = "Size = 1 OR status = 'failed'"
+
+        done = fusee("runs", "delete", "--query", query, "--yes", "--dir", shop_dir)
+
+    assert lines_of(done) == ["deleted 2 runs"]
+
+
 def test_a_signal_to_many_needs_an_owner_and_a_rate_that_is_one(fusee, shop_dir):
     asked = ("runs", "signal", "--query", "run > 0", "go", "--yes", "--dir", shop_dir)
 

@@ -18,6 +18,7 @@ from fusee.search.expressions import (
     Not,
     Order,
     Search,
+    as_of,
     text_of,
 )
 from fusee.search.parser import parse
@@ -132,6 +133,14 @@ def test_what_fits_no_run_is_an_error_and_not_an_empty_list(query: str, says: st
 def test_moments_are_those_of_the_answer() -> None:
     assert resolved("Due < now - 2s").where == Compare(Field("Due"), "<", Instant(8_000_000))
     assert resolved("Due < '1970-01-01T00:00:01Z'") == resolved("Due < 1970-01-01T00:00:01Z")
+
+
+def test_a_query_as_of_a_moment_has_no_now() -> None:
+    query = "NOT a < {0} OR b IN ({0}, 1) AND c BETWEEN {0} AND {0} AND d IS NULL ORDER BY a"
+
+    fixed = as_of(parse(query.format("now - 2s")), 3_000_000)
+
+    assert fixed == parse(query.format("1970-01-01T00:00:01Z"))
 
 
 def test_a_query_has_bounds() -> None:
