@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+from contextlib import contextmanager
 
 import pytest
 
@@ -76,6 +78,19 @@ def test_a_query_that_makes_no_sense_is_wrong_usage_and_shows_the_place(fusee, s
     assert "^" in result.stderr
 
 
+def test_bytes_that_are_no_text_and_times_that_are_none_are_wrong_usage(fusee, sizes):
+    directory, _ = sizes
+    wrong = [("list", option, "\udcff") for option in ("--workflow", "--cursor")]
+    for seconds in ("inf", "nan", "1e300"):
+        wrong += [("list", "--timeout", seconds), ("watch", "r1", "--every", seconds)]
+
+    for *words, option, value in wrong:
+        result = fusee("runs", *words, option, value, "--dir", directory)
+
+        assert result.exit_code == 2, (option, value)
+        assert f"Invalid value for '{option}'" in result.stderr
+
+
 def test_runs_are_counted_by_group(fusee, shop_dir):
     with live(shop_dir):
         one = fusee("runs", "count", "--query", "workflow = 'checkout'", "--dir", shop_dir)
@@ -120,6 +135,18 @@ def test_watching_goes_on_with_the_run_that_continues_another(fusee, tmp_path):
     assert lines_of(watched) == ["a/1  continued", "a/2  continued", "a/3  completed"]
 
 
+def test_a_run_is_watched_and_shown_by_the_name_that_is_printed(fusee, shop_dir):
+    with live(shop_dir):
+        watched = fusee("runs", "watch", "order-2/1", "--dir", shop_dir)
+        from_owner = fusee("runs", "show", "order-2/1", "--dir", shop_dir)
+        missing = fusee("runs", "show", "order-2/2", "--dir", shop_dir)
+    from_files = fusee("runs", "show", "order-2/1", "--dir", shop_dir)
+
+    assert lines_of(watched) == ["order-2/1  completed"]
+    assert lines_of(from_owner)[0] == lines_of(from_files)[0] == "order-2/1  checkout@1  completed"
+    assert missing.exit_code == 9
+
+
 def stopped(error):
     """Return what is told when the third of some runs ends a command."""
 
@@ -159,6 +186,69 @@ def test_a_signal_goes_to_all_running_runs_of_a_query_once(fusee, sizes):
     assert lines_of(fusee("runs", "count", "--query", "status='running'", "--dir", directory)) == [
         "2"
     ]
+
+
+@contextmanager
+def asking(start_fusee, *arguments):
+    """Let a command at a terminal come to its question; agree when the block ends."""
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "rb") as stdin:
+        process = start_fusee(*arguments, stdin=stdin)
+        process.question = ""
+        while not process.question.endswith("]"):
+            process.question += process.stderr.read(1) or pytest.fail(process.question)
+        yield process
+        keys.write(b"y\n")
+        process.wait(300)
+
+
+def end(owner, workflow_id):
+    run = owner.engine.get(sized, workflow_id)
+    owner.call(lambda: run.signal("go"))
+    owner.call(lambda: run.result(timeout=300))
+
+
+def test_a_run_that_comes_to_match_while_somebody_is_asked_is_left_alone(start_fusee, sizes):
+    directory, owner = sizes
+    end(owner, "r0")
+
+    with asking(start_fusee, "runs", "delete", "--query", "run > 0", "--dir", directory) as command:
+        end(owner, "r1")
+
+    assert "1 runs?" in command.question
+    assert command.stdout.read() == "deleted 1 runs\n"
+    assert owner.call(lambda: owner.engine.count("id = 'r1'")).total == 1
+
+
+def test_a_run_that_no_longer_matches_is_skipped_and_counted(start_fusee, sizes):
+    directory, owner = sizes
+    asked = ("runs", "signal", "--query", "Size < 3", "go", "--dir", directory)
+
+    with asking(start_fusee, *asked) as command:
+        end(owner, "r1")
+
+    assert (command.returncode, command.stdout.read()) == (0, "signalled 2 runs (durable)\n")
+    assert "skipped 1 runs that no longer match" in command.stderr.read()
+
+
+def test_each_run_is_looked_at_when_those_before_it_are_done(capsys):
+    done = []
+
+    each([("a", 1), ("b", 2), ("c", 3)], done.append, still_matches=lambda n: n - 1 not in done)
+
+    assert done == [1, 3]
+    assert capsys.readouterr().err == "note: skipped 1 runs that no longer match\n"
+
+
+def test_a_command_goes_on_when_it_has_deleted_the_last_run_with_an_attribute(fusee, shop_dir):
+    with live(shop_dir, [sized]) as owner:
+        owner.start(sized, "r1", 1)
+        end(owner, "r1")
+        query = "Size = 1 OR status = 'failed'"
+
+        done = fusee("runs", "delete", "--query", query, "--yes", "--dir", shop_dir)
+
+    assert lines_of(done) == ["deleted 2 runs"]
 
 
 def test_a_signal_to_many_needs_an_owner_and_a_rate_that_is_one(fusee, shop_dir):
