@@ -28,8 +28,9 @@ WINDOW_RUNS_MAX = 10_000
 """So many are read at a time: a storm of them costs no more memory than this."""
 COMING_MAX = 500
 """So many of those that are due are replayed at a time, and the others wait where they are."""
+SHORT_TURNS_MAX = 100
 REST_US_PER_TURN = 50_000
-"""PK-9: some 4,000 times what the replay of a turn takes."""
+"""PK-9, for each turn beyond those: some 4,000 times what its replay takes."""
 _NOT_COMMITTED = 1 << 62
 
 
@@ -170,10 +171,11 @@ class Parking:
                 run.rested_turns = len(run.groups)  # Something has happened since the last pass.
                 self.wants_pass = True
             elif not self._core.draining and only_waits(run, now_us):
-                if run.program.machine.now_us + REST_US_PER_TURN * len(run.groups) <= now_us:
-                    self.park(run)
-                else:
+                rest_us = REST_US_PER_TURN * (len(run.groups) - SHORT_TURNS_MAX)
+                if rest_us > 0 and now_us < run.program.machine.now_us + rest_us:
                     self.wants_pass = True
+                else:
+                    self.park(run)
         return bool(self._left)
 
     def park(self, run: Run) -> None:
