@@ -38,6 +38,7 @@ CALL_S = 30.0
 """How long a call looks for a primary that answers it."""
 _TOO_MANY = "too many calls are on their way to the primary; try again later"
 _REPLACED = "this replica was replaced: only the others reach a primary"
+_OVERLOADED = "the primary is overloaded, and one before may have done what was asked"
 _REPEAT = "repeat the call with the same id"
 
 
@@ -83,7 +84,6 @@ class Carrier:
 
         `again` takes the place of `asked` and `here` once the call may have been carried out. One
         that `has_waited` goes on waiting where there is no room (CA-4).
-
         Raises `OutcomeUnknown` for one with an `identity` that may have been carried out, else
         `NoQuorum`, and `Overloaded` where too many look for a primary.
         """
@@ -107,8 +107,7 @@ class Carrier:
                     raise Overloaded(_TOO_MANY) from None
             except Overloaded as error:
                 if may_have_begun and identity:
-                    text = "the primary is overloaded, and one before may have done what was asked"
-                    raise OutcomeUnknown(f"{text}; {_REPEAT}", identity) from error
+                    raise OutcomeUnknown(f"{_OVERLOADED}; {_REPEAT}", identity) from error
                 raise
             except TimeoutError:
                 if not limit.expired():

@@ -41,6 +41,9 @@ RUNS_AT_ONCE = 50
 class Filing:
     """Feeds one store from one engine, on the engine's loop."""
 
+    _timer: asyncio.TimerHandle | None = None
+    _is_closed = False
+
     def __init__(
         self,
         core: Core,
@@ -82,14 +85,13 @@ class Filing:
         self.finding = Finding(core, store, stored, self._feed_all, self._run_aside, wake, code)
         store.feed(stored.hand_on())
         self._fed_op = stored.recovery.op
-        self._loop, self._read, self._known_op = loop, read, known_op
+        self._loop = loop
+        self._read, self._known_op = read, known_op
         self.slowing, self._marking = slowing, marking
         self.budget = Budget(core, surroundings.memory_bytes)
         self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
-        self._timer: asyncio.TimerHandle | None = None
-        self._is_closed = False
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
         marking.look(store.fed_bytes, store.marked_bytes)  # Nothing may be written for days.
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import permutations
-
 import pytest
 
 from fusee.base.errors import EngineStopped
@@ -332,30 +330,6 @@ def test_an_engine_that_is_late_gets_a_batch_that_has_rotted_since_its_log_was_o
     assert [batch.op for batch in late.seat.read(1, 1)] == [1]
 
 
-def test_a_question_is_answered_by_a_quorum(group):
-    primary = group.primary()
-    answers: list[bool] = []
-    primary.seat.confirm(answers.append)
-    assert answers == []
-    group.times.run(1)
-    assert answers == [True]
-
-
-def test_a_question_to_a_deposed_primary_is_never_answered_with_yes(group):
-    old = group.primary()
-    group.isolate(old.slot)
-    answers: list[bool] = []
-    old.seat.confirm(answers.append)
-    group.times.run(110)
-    old.seat.confirm(answers.append)  # There is no quorum to ask by now.
-    group.primary(but=old.slot)
-    assert answers == []
-    group.cut.clear()
-    group.times.run(300)
-
-    assert answers == [False, False]
-
-
 @pytest.mark.parametrize("is_instant", [False, True])
 def test_a_disk_that_fails_stops_the_node_once_and_for_good(is_instant):
     group = Group(is_instant=is_instant)
@@ -400,19 +374,3 @@ def test_duties_may_end_while_they_are_submitted():
     assert primary.seat.committed == 200
     assert [type(duty) for duty in primary.storage.submitted[:2]] == [Save, Save]
     assert isinstance(primary.storage.submitted[-1], Write)
-
-
-def test_a_question_is_not_confirmed_by_a_later_reign_of_the_same_member(group):
-    old = group.primary()
-    seat, answers = old.seat, []
-    old.is_deaf = True
-    for giver, taker in permutations((old, group.desks[(old.slot + 1) % 3])):
-        giver.node.hand_over(taker.slot)
-        group.times.run(100)
-    assert old.node.news.leading not in (None, seat.role)
-
-    seat.confirm(answers.append)
-    group.times.run(10)
-    seat.hear(old.node.news)
-
-    assert answers == [False]

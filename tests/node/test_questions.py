@@ -1,0 +1,54 @@
+"""Q-1: a question is answered when a quorum has confirmed the reign in which it was asked."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from tests.node.groups import Group
+
+
+@pytest.fixture
+def group():
+    return Group()
+
+
+def test_a_question_is_answered_by_a_quorum(group):
+    primary = group.primary()
+    answers: list[bool] = []
+    primary.seat.confirm(answers.append)
+    assert answers == []
+    group.times.run(1)
+    assert answers == [True]
+
+
+def test_a_question_to_a_deposed_primary_is_never_answered_with_yes(group):
+    old = group.primary()
+    group.isolate(old.slot)
+    answers: list[bool] = []
+    old.seat.confirm(answers.append)
+    group.times.run(110)
+    old.seat.confirm(answers.append)  # There is no quorum to ask by now.
+    group.primary(but=old.slot)
+    assert answers == []
+    group.cut.clear()
+    group.times.run(300)
+
+    assert answers == [False, False]
+
+
+def test_a_question_is_not_confirmed_by_a_later_reign_of_the_same_member(group):
+    old = group.primary()
+    seat, answers = old.seat, []
+    old.is_deaf = True
+    for giver, taker in permutations((old, group.desks[(old.slot + 1) % 3])):
+        giver.node.hand_over(taker.slot)
+        group.times.run(100)
+    assert old.node.news.leading not in (None, seat.role)
+
+    seat.confirm(answers.append)
+    group.times.run(10)
+    seat.hear(old.node.news)
+
+    assert answers == [False]
