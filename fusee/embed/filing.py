@@ -93,7 +93,6 @@ class Filing:
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
-        marking.look(store.fed_bytes, store.marked_bytes)  # Nothing may be written for days.
 
     def _work(self, work: Callable[[], None], name: str) -> Aside:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()

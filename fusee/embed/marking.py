@@ -45,6 +45,8 @@ class Marking:
         """Behind the mark that lies there the next one is on its way."""
         self._marked_us = 0
         self._timer: asyncio.TimerHandle | None = None
+        # Nothing may be written for days. Not at once: damage in the store must not end an opening.
+        self._look_in(0)
 
     def look(self, fed_bytes: int, marked_bytes: int) -> None:
         """The store has changed: so much was written, and so much of it before the last mark."""
