@@ -100,7 +100,8 @@ class EngineCalls:
         query: see docs/search.md. match: values that runs must have, `[customer.set(name)]`; the
         way for values that come from outside. limit: how many runs at most, all without it.
         cursor: that of an earlier list of the same query, which this one goes on with. This, or
-        going through the list, raises `BadQuery` for a query that makes no sense.
+        going through the list, raises `BadQuery` for a query that makes no sense, `StorageFull`
+        while the disk takes nothing for the run store, and `Overloaded` while that fails otherwise.
         """
         return RunList(self._client().runs, matching(query, match, cursor), limit)
 

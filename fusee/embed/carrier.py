@@ -15,16 +15,8 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from fusee.base.errors import (
-    EngineError,
-    NoQuorum,
-    NotPrimary,
-    OutcomeUnknown,
-    Overloaded,
-)
-from fusee.embed.answers import (
-    value_of,
-)
+from fusee.base.errors import EngineError, NoQuorum, NotPrimary, OutcomeUnknown, Overloaded
+from fusee.embed.answers import value_of
 from fusee.embed.outgoing import Lost, NoRoom, Outgoing
 from fusee.embed.standby import Standby
 

@@ -64,11 +64,11 @@ class Finding:
         self._asked = 0
 
     async def find(self, wanted: Wanted) -> Found:
-        """Return one page of a list. Raises `BadQuery`, `Overloaded`."""
+        """Return one page of a list. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(lambda finder, held, now_us: finder.find(wanted, held, now_us))
 
     async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs. Raises `BadQuery`, `Overloaded`."""
+        """Count runs. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(lambda finder, held, now_us: finder.count(wanted, held, now_us))
 
     async def _answer(self, look: Callable[[Finder, Held, int], T]) -> T:

@@ -14,11 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.base.errors import (
-    EngineError,
-    NotPrimary,
-    RunNotFound,
-)
+from fusee.base.errors import EngineError, NotPrimary, RunNotFound
 from fusee.base.names import check_id
 from fusee.embed.answers import (
     RunAt,
