@@ -36,6 +36,7 @@ def _reader(kind: Any) -> Callable[[bytes], Any]:
 _decode_shown: Callable[[bytes], tuple[RunInfo, list[JournalEntry]]] = _reader(
     tuple[RunInfo, list[JournalEntry]]
 )
+_decode_ordinal: Callable[[bytes], int] = _reader(int)
 _decode_deleted: Callable[[bytes], Deleted] = _reader(Deleted)
 _decode_found: Callable[[bytes], Found] = _reader(Found)
 _decode_count: Callable[[bytes], RunCount] = _reader(RunCount)
@@ -72,6 +73,11 @@ def payload_of(value: Value) -> bytes:
 def shown_of(value: Value) -> tuple[RunInfo, list[JournalEntry]]:
     """Return the description and the operations of a run."""
     return _decode_shown(value.payload)
+
+
+def ordinal_of(value: Value) -> int:
+    """Return which run is the newest."""
+    return _decode_ordinal(value.payload)
 
 
 def deleted_of(value: Value) -> Deleted:

@@ -280,6 +280,10 @@ class Client:
         """Describe a run; what it says is durable."""
         return await self._view(workflow_id, ordinal, views.describe)
 
+    async def newest(self, workflow_id: str) -> int:
+        """Return the ordinal of the newest run of an ID; it is durable."""
+        return await self._view(workflow_id, None, lambda found: found.ordinal)
+
     async def journal(self, workflow_id: str, ordinal: int | None) -> list[views.JournalEntry]:
         """Return a run's operations; what they say is durable."""
         return await self._view(workflow_id, ordinal, views.journal)

@@ -22,10 +22,11 @@ from fusee.embed.answers import (
     count_of,
     deleted_of,
     found_of,
+    ordinal_of,
     payload_of,
     shown_of,
 )
-from fusee.embed.carrier import Carrier
+from fusee.embed.carrier import CALL_S, Carrier
 from fusee.embed.ends import outcome_of, within
 from fusee.embed.outgoing import Outgoing
 from fusee.embed.shared_ends import SharedEnds
@@ -43,6 +44,7 @@ from fusee.wire.calls import (
     Delete,
     Forget,
     More,
+    Newest,
     Part,
     Query,
     Result,
@@ -187,7 +189,7 @@ class GroupClient:
             newest = ordinal or max(1, committed_ordinal(self._here.core, workflow_id))
         else:
             try:
-                newest = (await self.describe(workflow_id, None)).ordinal
+                newest = await self._newest(workflow_id)
             except RunNotFound as error:
                 newest = error.gone or 1
 
@@ -205,7 +207,7 @@ class GroupClient:
         if ordinal is None:
             # The newest run now: sent again after a failover, the call must not mean a later one.
             try:
-                ordinal = (await self.describe(workflow_id, None)).ordinal
+                ordinal = await self._newest(workflow_id)
             except RunNotFound as error:
                 if error.gone:
                     return Deleted(error.gone, was_there=False)
@@ -237,15 +239,16 @@ class GroupClient:
             shown_of,
         )
 
-    async def describe(
-        self, workflow_id: str, ordinal: int | None, *, has_waited: bool = False
-    ) -> RunInfo:
+    async def _newest(self, workflow_id: str, wait_s: float | None = CALL_S) -> int:
+        here = partial(self._here.newest, workflow_id)
+        return await self._carrier.carry(Newest(workflow_id), here, ordinal_of, wait_s=wait_s)
+
+    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
         """Describe a run."""
         return await self._carrier.carry(
             Show(workflow_id, ordinal, with_journal=False),
             lambda: self._here.describe(workflow_id, ordinal),
             lambda value: shown_of(value)[0],
-            has_waited=has_waited,
         )
 
     async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
@@ -278,7 +281,7 @@ class GroupClient:
     async def _end_of(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
         if ordinal is None:
             # The newest run now: a later one must not answer for it after a failover.
-            ordinal = (await self.describe(workflow_id, None, has_waited=True)).ordinal
+            ordinal = await self._newest(workflow_id, wait_s=None)
         return ordinal, await self._ended(workflow_id, ordinal)
 
     async def _ended(self, workflow_id: str, ordinal: int) -> Closed:

@@ -28,7 +28,6 @@ from fusee.wire.calls import (
     Forget,
     More,
     Part,
-    Result,
     decode,
     encode,
 )
@@ -102,7 +101,7 @@ class Outgoing:
         if len(data) > CALL_BYTES_MAX:
             text = f"the call has {len(data):,} bytes, and {CALL_BYTES_MAX:,} travel to the primary"
             raise PayloadTooLarge(text, len(data), CALL_BYTES_MAX, "call")
-        away = _Away(slot, len(data), isinstance(asked, Result), self._loop.create_future())
+        away = _Away(slot, len(data), timeout_s is None, self._loop.create_future())
         self._check_room(away)
         if not self._transport.send(slot, data):
             raise Lost(may_have_begun=False)

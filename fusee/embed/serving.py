@@ -42,6 +42,7 @@ from fusee.wire.calls import (
     Count,
     Delete,
     Elsewhere,
+    Newest,
     Part,
     Query,
     Refused,
@@ -217,6 +218,8 @@ class Serving:
                 return Value(_encode(await here.show(workflow_id, ordinal)))
             case Show(workflow_id, ordinal):
                 return Value(_encode((await here.describe(workflow_id, ordinal), ())))
+            case Newest(workflow_id):
+                return Value(_encode(await here.newest(workflow_id)))
             case Runs(query, limit, cursor, keys):
                 return Value(_encode(await here.runs(Wanted(query, limit, cursor, keys))))
             case Count(query, keys):

@@ -102,6 +102,12 @@ class Show(Words, frozen=True, tag="show"):
     with_journal: bool
 
 
+class Newest(Words, frozen=True, tag="newest"):
+    """Say which run of an ID is the newest. Unlike `Show` it reads no journal."""
+
+    workflow_id: Id
+
+
 class Runs(Words, frozen=True, tag="runs"):
     """Return one page of a list of runs."""
 
@@ -124,7 +130,7 @@ class Unread(Words, frozen=True, tag="unread"):
     text: str
 
 
-Asked = Start | Signal | Query | Delete | Result | Show | Runs | Count
+Asked = Start | Signal | Query | Delete | Result | Show | Newest | Runs | Count
 
 
 class Call(Words, frozen=True, tag="call"):

@@ -15,6 +15,7 @@ from fusee.wire.calls import (
     Count,
     Elsewhere,
     Forget,
+    Newest,
     Query,
     Refused,
     Result,
@@ -34,6 +35,7 @@ ASKED = (
     Query("a", 3, "seen", b""),
     Result("a", 1),
     Show("a", None, with_journal=True),
+    Newest("a"),
     Runs("running", 10, None),
     Count("running"),
 )
