@@ -42,6 +42,8 @@ PRAGMA wal_autocheckpoint = 0;
 PRAGMA journal_size_limit = 67108864;
 PRAGMA cache_size = -8192;
 """
+_unmarked: set[Path] = set()
+"""Files that were found damaged while their disk took no mark. One file has many `FilePlace`s."""
 
 
 def file_of(store_op: int) -> str:
@@ -114,6 +116,7 @@ class FilePlace:
     def connect(self) -> sqlite3.Connection:
         """Open the file, or make it, readable for its owner only."""
         if self.is_empty:
+            _unmarked.discard(self._path)
             os.close(os.open(self._path, os.O_CREAT | os.O_WRONLY, 0o600))
             sync_directory(self._directory)
         connection = _connect(self.name)
@@ -125,7 +128,8 @@ class FilePlace:
         """RS-29: the last connection copies the WAL into the file, unless it may not write."""
         with ExitStack() as last:
             with suppress(sqlite3.Error, OSError):
-                if self.is_condemned:
+                if self.is_condemned and not self.is_empty:
+                    self.condemn()  # The disk may take a mark by now.
                     last.enter_context(self._reading("mode=ro")).execute("PRAGMA user_version")
             yield
 
@@ -150,22 +154,28 @@ class FilePlace:
     @property
     def is_condemned(self) -> bool:
         """Whether there is a mark beside the file."""
-        return self._side(_DAMAGED).exists()
+        return self._path in _unmarked or self._side(_DAMAGED).exists()
 
     def condemn(self) -> None:
         """Put a mark beside the file. Where the disk takes none, the next one finds the damage."""
+        _unmarked.add(self._path)
         with suppress(OSError):
             self._side(_DAMAGED).touch(mode=0o600)
+            _unmarked.discard(self._path)
 
     def renew_wal(self) -> None:
         """Write the WAL anew: the cache may show pages that a failed flush has left unwritten."""
         wal, new = self._side("-wal"), self._side("-wal.new")
         if not wal.exists():
             return
-        shutil.copy(wal, new)
-        with new.open("rb") as file:
-            os.fsync(file.fileno())
-        new.replace(wal)
+        try:
+            new.touch(mode=0o600)
+            shutil.copyfile(wal, new)
+            with new.open("rb") as file:
+                os.fsync(file.fileno())
+            new.replace(wal)
+        finally:
+            new.unlink(missing_ok=True)  # It would keep the last room of a full disk.
         sync_directory(self._directory)
 
     def _side(self, ending: str) -> Path:

@@ -1,6 +1,6 @@
 DESCRIPTION = "Behind a failed flush a close copies the WAL into the file (RS-29)."
 MODULE = "fusee.store.places"
-FRAGMENT = "if self.is_condemned:"
+FRAGMENT = "if self.is_condemned and not self.is_empty:"
 INSTEAD = "if False:"
 LEVEL = "files"
 SCENARIO = "a_close_copies_nothing_that_a_flush_has_lost"

@@ -231,3 +231,33 @@ def test_an_older_file_under_a_newer_wal_is_noticed(
         with pytest.raises(DirectoryRefused, match="older than the -wal"):
             applied_op(killed, base_op=1)
     assert applied_op(killed) == 0, "it is built anew from a log that reaches back"
+
+
+def test_a_store_whose_disk_takes_no_mark_is_spared_all_the_same(
+    directory: Path, log: RunLog
+) -> None:
+    """RS-29."""
+    mark = directory / f"{FILE}-damaged"
+    mark.symlink_to("nowhere/mark")
+    database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+    log.work("a")
+    database.apply([log.seal()])
+    saved = (directory / FILE).read_bytes()
+
+    FilePlace(directory).condemn()
+    mark.unlink()
+    database.close()
+
+    assert (directory / FILE).read_bytes() == saved
+    assert mark.exists()
+
+
+def test_a_wal_that_cannot_be_written_anew_leaves_no_copy(directory: Path) -> None:
+    (directory / f"{FILE}-wal").write_bytes(b"frames")
+    (directory / f"{FILE}-wal.new").symlink_to("nowhere/copy")
+    FilePlace(directory).condemn()
+
+    with pytest.raises(DirectoryRefused, match="cannot be opened"):
+        open_database(FilePlace(directory), GROUP_ID, base_op=1)
+
+    assert not (directory / f"{FILE}-wal.new").is_symlink()
