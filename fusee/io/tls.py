@@ -97,7 +97,11 @@ class Tls:
         kept = [one for one in before.get_ca_certs(binary_form=True) if one in now]
         # Against the count of all: what is trusted without being a CA is in neither list.
         is_all_kept = len(kept) == before.cert_store_stats()["x509"]
-        return is_all_kept and _end_of(connection.getpeercert() or {}) > self._looked_at_s
+        try:
+            shown = connection.getpeercert()
+        except ValueError:
+            return False  # It has broken, which its transport is still to tell.
+        return is_all_kept and _end_of(shown or {}) > self._looked_at_s
 
     def refresh(self) -> None:
         """Take the files if they have changed; what does not serve is told once."""

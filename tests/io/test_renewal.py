@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import socket
 import ssl
 import time
@@ -113,3 +114,23 @@ async def test_an_operator_whom_the_new_files_would_refuse_is_hung_up_on(tmp_pat
 @in_loop
 async def test_an_operator_whom_the_new_files_would_let_in_gets_its_answer(tmp_path, change):
     assert await ask_across(change, tmp_path) == standing(0)
+
+
+@in_loop
+async def test_an_operator_whose_connection_breaks_behind_a_renewal_stops_nobody(tmp_path):
+    own, operator = secured(tmp_path, "b"), secured(tmp_path, "bastion").calling
+    desk = GivenDesk(None)
+    async with group(replica("b"), tls={"b": own}, desk=desk, hello_s=300) as ((b,), ports):
+
+        def come() -> ssl.SSLSocket:
+            visitor = operator.wrap_socket(socket.create_connection(("127.0.0.1", ports[1])))
+            visitor.sendall(HELLO)
+            visitor.recv(1)
+            return visitor
+
+        with await asyncio.to_thread(come) as visitor:
+            renew(tmp_path)
+            own.look(time.time())
+            os.write(visitor.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))  # No key opens it.
+
+            await until(lambda: b.peers.look() or not b.peers._visits)
