@@ -103,6 +103,7 @@ def for_each(
     # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
     runs, still_matches = _chosen(target, bulk.query)
     if runs and not bulk.is_agreed:
+        still_matches(runs[0])  # That adds two conditions: if they are too many, nobody is asked.
         click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
     return each(named, act, bulk.pause_s, how_to_go_on, still_matches)
