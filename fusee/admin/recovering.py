@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from fusee.admin.asked import Asked
     from fusee.io.remains import Remains
-    from fusee.log.superblock import Member
+    from fusee.log.superblock import Member, Superblock
     from fusee.wire.operators import Standing
 
 _SILENT = (Trouble.CONNECTION_REFUSED, Trouble.NO_ANSWER, Trouble.NO_ROUTE)
@@ -59,7 +59,7 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
 
     Raises `CannotRecover`.
     """
-    best = max(remains, key=lambda path: remains[path].rank)
+    best = _newest(remains)
     log = remains[best]
     superblock = log.superblock
     if not superblock.is_of_group:
@@ -76,9 +76,11 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
     others = [one for path, one in remains.items() if path != best]
     last_op = log.last_op(others)
+    # The newest table need not lie beside the newest log.
+    latest = max((one.superblock for one in (log, *others)), key=lambda one: one.epoch)
     # What is decided and nobody can read stops a group for ever, quorum or not.
     if last_op >= log.commit_op or any(one.status not in NO_PART for one in ours):
-        _check_lost(log, remains.values(), ours)
+        _check_lost(latest, remains.values(), ours)
     for one in ours:
         if (one.epoch, one.log_view, one.durable_op) > log.rank:
             raise CannotRecover(
@@ -89,8 +91,8 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
     commit_op = min(log.commit_op, last_op)
     return Outlook(
         superblock.group_id,
-        superblock.epoch,
-        superblock.members,
+        latest.epoch,
+        latest.members,
         best,
         last_op,
         _time_of(log, last_op),
@@ -98,15 +100,21 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
         _time_of(log, commit_op),
         damaged_op=last_op + 1 if last_op < log.log.head.op else None,
         is_end_unclear=not log.end.is_certain or superblock.unknown is not None,
-        missing=tuple(_missing(superblock.members, remains.values(), asked)),
+        missing=tuple(_missing(latest.members, remains.values(), asked)),
     )
 
 
-def _check_lost(best: Remains, remains: Collection[Remains], ours: Sequence[Standing]) -> None:
+def _newest(remains: Mapping[str, Remains]) -> str:
+    """Return the directory of the newest log that reaches all that is known to be decided."""
+    decided = max(one.commit_op for one in remains.values())
+    return max(remains, key=lambda at: (min(remains[at].log.head.op, decided), remains[at].rank))
+
+
+def _check_lost(latest: Superblock, remains: Collection[Remains], ours: Sequence[Standing]) -> None:
     """Refuse where a quorum of the members is there: then nothing needs to be lost."""
     newest = max(ours, key=lambda one: one.epoch, default=None)
-    table = best.superblock.members
-    if newest is not None and newest.epoch > best.superblock.epoch:
+    table = latest.members
+    if newest is not None and newest.epoch > latest.epoch:
         table = newest.members
     there = {one.superblock.incarnation for one in remains}
     there |= {one.incarnation for one in ours if one.status not in NO_PART}

@@ -149,7 +149,7 @@ def _show(outlook: Outlook, remains: dict[str, Remains], output: str) -> None:
             "*" if path == outlook.best else "",
             _name_of(log),
             path,
-            str(log.superblock.epoch),
+            str(log.epoch),
             str(log.log_view),
             f"{log.log.head.op:,}",
             f"{log.commit_op:,}",
@@ -216,7 +216,7 @@ def _document(
         {
             "directory": path,
             "name": _name_of(log),
-            "epoch": log.superblock.epoch,
+            "epoch": log.epoch,
             "log_view": log.log_view,
             "head_op": log.log.head.op,
             "commit_op": log.commit_op,

@@ -19,6 +19,7 @@ from fusee.log.lookup import Lookup
 from fusee.log.member_scan import MemberScan
 from fusee.log.scan import LogScan
 from fusee.log.superblock import BatchId
+from fusee.vr.table import FIRST_EPOCH
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -50,15 +51,34 @@ class Remains:
         self._lookup = Lookup(device.read, headers, self.log)
 
     @property
+    def epoch(self) -> int:
+        """The epoch that the log is of. The table may be of a later one: it comes first (M-5)."""
+        superblock, start = self.superblock, self.superblock.epoch_start
+        head_op = self.log.head.op
+        # A learner is given a table without the batch that began it.
+        has_start = start.op and (start.op < self.begin.op or self.hash_of(start.op) == start.hash)
+        if has_start or (self._view_in_epoch and head_op >= start.op):
+            return superblock.epoch
+        readable = filter(None, map(self.batch, range(head_op, self.begin.op, -1)))
+        last = next(readable, None)
+        # What an engine wrote alone is of the first epoch of its group.
+        return min(superblock.epoch, max(FIRST_EPOCH, last.epoch if last else 0))
+
+    @property
     def log_view(self) -> int:
-        """The view that the log is of; 0 for one of an epoch that is over (M-3)."""
+        """The view of its epoch that the log is of; 0 for one that has only come to it (M-3)."""
+        is_behind = self.epoch < self.superblock.epoch
+        return self.superblock.log_view if is_behind else self._view_in_epoch
+
+    @property
+    def _view_in_epoch(self) -> int:
         superblock = self.superblock
         return superblock.log_view if superblock.log_view >= superblock.epoch_view else 0
 
     @property
     def rank(self) -> tuple[int, int, int]:
         """What makes one copy newer than another: epoch, then log view, and length last."""
-        return self.superblock.epoch, self.log_view, self.log.head.op
+        return self.epoch, self.log_view, self.log.head.op
 
     @property
     def begin(self) -> BatchId:

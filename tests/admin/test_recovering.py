@@ -30,6 +30,13 @@ def left(slot: int, view: int = 2, count: int = 9, rots: int = 0):
     return read_remains(log.device)
 
 
+def told(log, start_op: int = 9, epoch: int = 2):
+    """The same directory, which has heard of a later epoch and taken nothing of its log."""
+    start = id_of(chain(NOTHING, start_op)[-1])
+    log.superblock = replace(log.superblock, epoch=epoch, epoch_start=start, epoch_view=7)
+    return log
+
+
 def silent(slot: int, trouble: Trouble = Trouble.CONNECTION_REFUSED) -> Unheard:
     return Unheard(MEMBERS[slot].address, trouble, f"{MEMBERS[slot].address}: {trouble}", 3)
 
@@ -82,6 +89,32 @@ def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
 def test_two_copies_of_one_directory_are_one():
     copies = {"old": left(1, count=4), "new": left(1)}
     assert look_ahead(copies, []).best == "new"
+
+
+def test_a_log_that_has_only_heard_of_an_epoch_is_not_of_it():
+    copies = {"told": told(left(1, count=8), 12), "longer": left(1)}
+    assert look_ahead(copies, []).best == "longer"
+    copies = {"told": told(left(1, view=3, count=8), 12), "longer": left(1)}
+    assert look_ahead(copies, []).best == "told", "its view counts in the epoch that it is of"
+
+
+def test_a_log_is_of_an_epoch_if_it_has_the_very_batch_that_began_it():
+    assert look_ahead({"old": left(1, view=3), "told": told(left(1))}, []).best == "told"
+    astray = told(left(1))
+    astray.superblock = replace(astray.superblock, epoch_start=id_of(chain(NOTHING, 9, mark=1)[8]))
+    assert look_ahead({"astray": astray, "old": left(1, view=3)}, []).best == "old"
+
+
+def test_no_log_goes_on_that_ends_before_what_another_knows_to_be_decided():
+    assert look_ahead({"short": left(1, view=3, count=4), "long": left(1)}, []).best == "long"
+
+
+def test_the_newest_table_says_who_is_a_member_whichever_log_goes_on():
+    lagging = told(left(0, count=4), 12)
+    members = (MEMBERS[0], replace(MEMBERS[1], incarnation=b"n" * 16), MEMBERS[2])
+    lagging.superblock = replace(lagging.superblock, members=members)
+    found = look_ahead({"lagging": lagging, "replaced": left(1)}, [])
+    assert (found.best, found.epoch, found.members) == ("replaced", 2, members)
 
 
 def test_who_cannot_help_does_not_count_unless_its_log_is_newer():
