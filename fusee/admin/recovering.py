@@ -14,6 +14,7 @@ import msgspec
 
 from fusee.admin.asked import Heard, Trouble, Unheard
 from fusee.admin.group_view import NO_PART
+from fusee.log.superblock import Role
 from fusee.vr.quorum import quorum_size
 
 if TYPE_CHECKING:
@@ -116,7 +117,8 @@ def _check_lost(latest: Superblock, remains: Collection[Remains], ours: Sequence
     table = latest.members
     if newest is not None and newest.epoch > latest.epoch:
         table = newest.members
-    there = {one.superblock.incarnation for one in remains}
+    superblocks = [one.superblock for one in remains]
+    there = {one.incarnation for one in superblocks if one.role is not Role.BARRED}
     there |= {one.incarnation for one in ours if one.status not in NO_PART}
     names = [one.name for one in table if one.incarnation in there]
     if len(names) >= quorum_size(len(table)):

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from fusee.admin.asked import Heard, Trouble, Unheard
 from fusee.admin.recovering import CannotRecover, look_ahead
 from fusee.io.remains import read_remains
-from fusee.log.superblock import Checkpoint
+from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
 from fusee.wire.operators import Status
 from tests.support.logs import GROUP, filled
@@ -74,6 +74,12 @@ def test_a_group_that_can_have_its_quorum_is_not_given_up(asked):
 def test_two_directories_of_three_are_a_quorum_too():
     with pytest.raises(CannotRecover, match="is not lost: m0 and m1"):
         look_ahead({"one": left(1), "other": left(0)}, [])
+
+
+def test_a_barred_directory_makes_no_quorum():
+    barred = left(0, count=4)
+    barred.superblock = replace(barred.superblock, role=Role.BARRED)
+    assert look_ahead({"sound": left(1), "barred": barred}, [silent(2)]).best == "sound"
 
 
 def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
