@@ -17,6 +17,7 @@ import msgspec
 from fusee.admin.asked import Heard
 from fusee.log.superblock import Member
 from fusee.vr.quorum import GROUP_SIZES
+from fusee.vr.table import FIRST_EPOCH
 from fusee.wire.operators import Found, Founded, No, Reserve, Reserved, Status
 
 if TYPE_CHECKING:
@@ -106,8 +107,17 @@ def plan_founding(
     table = founded[0].members if founded else ()
     if table and {member.incarnation for member in table} != {one.incarnation for one in standings}:
         raise CannotFound("the group is founded, and its members are others: fusee cluster members")
+    _check_unfinished(standings)
     places = _places(heard)
     return Plan(standings[0].cluster, ids.pop() if ids else fresh_id, places, table)
+
+
+def may_finish(slot: int, epoch: int) -> bool:
+    """Whether who is only reserved for a slot of a founded group may still be founded (F-2).
+
+    Slot 0 is founded first, and a later table may name who has come as a learner.
+    """
+    return slot > 0 and epoch == FIRST_EPOCH
 
 
 async def carry_out(plan: Plan, ask: Ask) -> tuple[Member, ...]:
@@ -185,6 +195,17 @@ def _check_alike(standings: Sequence[Standing]) -> None:
     for one in standings:
         if not one.members and one.status != Status.BLANK:
             raise CannotFound(f"{one.name} is in status {one.status}: look again")
+
+
+def _check_unfinished(standings: Sequence[Standing]) -> None:
+    """Check that nobody is founded who may have lost all but its reservation (L-1)."""
+    epoch = max((one.epoch for one in standings if one.members), default=0)
+    for one in standings:
+        if epoch and not one.members and not may_finish(one.slot, epoch):
+            raise CannotFound(
+                f"{one.name} may have been a member, and has nothing of it: start it on a directory"
+                " that is quite empty, then fusee cluster replace"
+            )
 
 
 def _check_log(standings: Sequence[Standing], log_of: str | None) -> None:

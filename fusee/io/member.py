@@ -27,6 +27,7 @@ from fusee.io.log_files import (
 )
 from fusee.io.member_tail import read_tail
 from fusee.io.read_ahead import ReadAhead
+from fusee.io.reservation import take_back
 from fusee.log.boot import next_boot
 from fusee.log.ending import LogEnd
 from fusee.log.member_scan import MemberBarred, MemberScan
@@ -187,6 +188,7 @@ def _open(
     tail = read_tail(device.read, scan, kept_batches)
     # Where the log begins only now, older segments are let go of with the next opening.
     spares = load_spares(device, msgspec.structs.replace(booted, base=stored.superblock.base))
+    take_back(device)  # A crash may have come between that and the format (L-1).
     stored = save_superblock(device, booted, stored)
     writer = MemberWriter(
         end,

@@ -12,6 +12,7 @@ leaves this file would else get a member that has forgotten everything under its
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -50,6 +51,10 @@ def load_reservation(device: Device) -> Reservation | None:
         raise DirectoryRefused(f"{SUPERBLOCK}: this directory is not blank")
     if device.size(FILE) < 0:
         return None
+    return _read(device)
+
+
+def _read(device: Device) -> Reservation | None:
     block = device.read(FILE, 0, BLOCK_SIZE)
     body = block[HASH_SIZE:]
     try:
@@ -67,6 +72,16 @@ def save_reservation(device: Device, reservation: Reservation | None) -> None:
     """Reserve a blank directory durably, or release it. Raises OSError."""
     body = msgspec.msgpack.encode(reservation)
     device.create(FILE, (hash128(body), body))
+
+
+def take_back(device: Device) -> None:
+    """Release a directory that has its superblock, unless that was done. Raises OSError."""
+    if device.size(FILE) < 0:
+        return
+    with suppress(OSError, DirectoryRefused):  # What cannot be read is written anew.
+        if _read(device) is None:
+            return
+    save_reservation(device, None)
 
 
 def found_member(

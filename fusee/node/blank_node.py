@@ -190,6 +190,7 @@ class BlankNode:
         group = GroupFounded(asked.group_id, shard_count=asked.shard_count)
         new = new_learner(group, asked.epoch, asked.members, own)
         format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
+        save_reservation(self._device, None)
         self._end()
         return Founded()
 

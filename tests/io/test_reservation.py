@@ -15,7 +15,7 @@ from fusee.io.reservation import (
     save_reservation,
 )
 from tests.support.crash_device import CrashDevice, Death
-from tests.support.members import MEMBERS
+from tests.support.members import MEMBERS, MemberLog, member_device
 from tests.support.ram_device import PowerLost, RamDevice
 
 GROUP = b"a group to found"
@@ -39,6 +39,14 @@ def test_a_member_s_directory_is_not_blank():
     assert (superblock.slot, superblock.epoch, superblock.members) == (1, 1, MEMBERS)
     with pytest.raises(DirectoryRefused, match="not blank"):
         load_reservation(device)
+
+
+def test_a_member_that_opens_takes_back_a_reservation_that_a_crash_has_left():
+    device, emptied = member_device(), RamDevice()
+    save_reservation(device, MINE)
+    MemberLog(device)
+    emptied.content[FILE] = device.content[FILE]
+    assert load_reservation(emptied) is None
 
 
 @pytest.mark.parametrize("place", [0, 16, 20])

@@ -22,6 +22,7 @@ from fusee.wire.operators import (
     Found,
     Founded,
     HandOver,
+    Learn,
     No,
     Release,
     Released,
@@ -121,6 +122,18 @@ async def test_a_member_whose_log_was_removed_by_hand_has_no_identity_left():
     assert (said.group_id, said.incarnation) == (b"", b"")
     with pytest.raises(CannotFound, match="does not come back by init"):
         await blanks.found()
+
+
+@in_loop
+async def test_a_learner_whose_log_was_removed_by_hand_has_no_identity_left():
+    blanks = Blanks()
+    reserved = await blanks.ask(SEEDS[1], Reserve(GROUP, 1))
+    own = msgspec.structs.replace(table()[1], incarnation=reserved.incarnation)
+    assert await blanks.ask(SEEDS[1], Learn(GROUP, 1, table(), own)) == Founded()
+    del blanks.devices[1].content[sb.FILE]
+    blanks.restart()
+    said = await blanks.ask(SEEDS[1], AskStanding())
+    assert (said.group_id, said.incarnation) == (b"", b"")
 
 
 @in_loop
@@ -234,10 +247,14 @@ async def test_a_disk_that_fails_ends_the_blank_node():
 # ---------------------------------------------------------------- what cannot be founded
 
 
-def blank(slot, **changes):
+def blank(slot, /, **changes):
     seed = SEEDS[slot]
     said = Standing("orders", f"r{slot}", seed, "1.0.3", Status.BLANK)
     return Heard(seed, msgspec.structs.replace(said, **changes), 1, 1)
+
+
+def reserved_for(slot, **changes):
+    return blank(slot, group_id=GROUP, slot=slot, incarnation=table()[slot].incarnation, **changes)
 
 
 @pytest.mark.parametrize(
@@ -265,6 +282,14 @@ def blank(slot, **changes):
 def test_what_cannot_be_one_group_is_refused_with_a_reason(asked, text):
     with pytest.raises(CannotFound, match=text):
         plan_founding([one.address for one in asked], asked, FRESH)
+
+
+@pytest.mark.parametrize(("slot", "epoch"), [(1, 2), (0, 1)], ids=["later_epoch", "slot_0"])
+def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, epoch):
+    asked = [Heard(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
+    asked[slot] = reserved_for(slot)
+    with pytest.raises(CannotFound, match=f"r{slot} may have been a member"):
+        plan_founding(SEEDS, asked, FRESH)
 
 
 # ---------------------------------------------------------------- the log of a lone engine
