@@ -152,11 +152,14 @@ def refused(answer: Answer) -> CannotFound:
 def plan_abort(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Heard]:
     """Return the replicas whose reservation is to be released. Raises `CannotFound`."""
     heard = _all_heard(seeds, asked)
-    for one in heard:
-        if one.standing.members:
+    ids = {one.standing.group_id for one in heard}
+    for one in asked:
+        if isinstance(one, Heard) and one.standing.members and one.standing.group_id in ids:
             raise CannotFound(
                 f"{one.standing.name} has been founded: finish it with fusee cluster init"
             )
+    # Who is silent may be founded, and would wait for the released ones for ever.
+    _all_heard([address for one in heard for address in one.standing.named], asked)
     return [one for one in heard if one.standing.group_id and not one.standing.has_log]
 
 

@@ -292,6 +292,20 @@ def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, ep
         plan_founding(SEEDS, asked, FRESH)
 
 
+def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
+    asked = [Heard(SEEDS[0], standing(0), 1, 1), reserved_for(1), reserved_for(2)]
+    with pytest.raises(CannotFound, match="r0 has been founded"):
+        plan_abort(SEEDS[1:], asked)
+    asked[0] = Heard(SEEDS[0], standing(0, group_id=FRESH), 1, 1)
+    assert plan_abort(SEEDS[1:], asked) == asked[1:]
+
+
+def test_an_abort_needs_the_answer_of_every_replica_that_the_code_names():
+    silent = Unheard(SEEDS[0], Trouble.NO_ANSWER, "no answer from r0", 1000)
+    with pytest.raises(CannotFound, match="every replica is needed for this: no answer from r0"):
+        plan_abort(SEEDS[1:2], [silent, reserved_for(1, named=SEEDS), reserved_for(2)])
+
+
 # ---------------------------------------------------------------- the log of a lone engine
 
 
