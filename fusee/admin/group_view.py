@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 HAS_LOG = "has_log"
 """Flag of a blank replica whose directory has the log of an engine that ran alone."""
+RESERVED = "reserved"
+"""Flag of a blank replica that the table names: an init was cut off before it came to it."""
 CUT_OFF = "cut_off"
 """Flag of a replica that is in the view of the primary, and does not answer its heartbeats."""
 BEHIND = "behind"
@@ -52,7 +54,7 @@ class ReasonCode(StrEnum):
 
     REPLICA_UNREACHABLE = "replica_unreachable"
     REPLICA_BLANK = "replica_blank"
-    """Its directory is empty: the one that was a member is lost."""
+    """Its directory is empty: the one that was a member is lost, or an init was cut off."""
     REPLICA_SET_BACK = "replica_set_back"
     """Its directory is an older copy of what the member had: it must be replaced."""
     REPLICA_NOT_NORMAL = "replica_not_normal"

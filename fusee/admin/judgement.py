@@ -28,7 +28,7 @@ from fusee.admin.group_view import (
     Stray,
     flags_of,
 )
-from fusee.admin.newcomers import is_to_join, newcomers_of
+from fusee.admin.newcomers import as_blank, is_to_join, newcomers_of
 from fusee.admin.reasons import reason_of
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size
@@ -117,7 +117,7 @@ def judge(
         replicas=replicas,
         strays=_strays(answers),
         newcomers=newcomers_of(
-            newest.group_id, leader.standing if leader is not None else None, answers.others
+            newest, leader.standing if leader is not None else None, answers.others
         ),
     )
 
@@ -263,7 +263,7 @@ def _silent(
     there = next((one for one in answers.others if one.address == member.address), None)
     replace = msgspec.structs.replace
     if isinstance(there, Heard) and not there.standing.members:
-        return replace(found, role=Part.NONE, status=Status.BLANK, version=there.standing.version)
+        return as_blank(found, there.standing, answers.epoch)
     if isinstance(there, Heard) and there.standing.status == Status.LEARNER:
         return replace(found, role=Part.NONE, status=Status.LEARNER, version=there.standing.version)
     fault = answers.fault_of(member.slot)

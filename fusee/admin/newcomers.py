@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.admin.asked import Heard
-from fusee.admin.group_view import Newcomer
+from fusee.admin.founding_plan import may_finish
+from fusee.admin.group_view import RESERVED, Newcomer, Part, ReplicaView
 from fusee.wire.operators import Status
 
 if TYPE_CHECKING:
@@ -16,16 +19,19 @@ if TYPE_CHECKING:
 
 
 def newcomers_of(
-    group_id: bytes, leader: Standing | None, others: Sequence[Asked]
+    newest: Standing, leader: Standing | None, others: Sequence[Asked]
 ) -> tuple[Newcomer, ...]:
     """Return those that the primary waits for, and those that have been prepared to join.
 
-    `others` are the answers of whoever is no member.
+    `newest` is of the member that has come furthest, `others` are of whoever is no member.
     """
+    members = {one.incarnation for one in newest.members}
     said = {
         one.standing.incarnation: one.standing
         for one in others
-        if isinstance(one, Heard) and is_to_join(one.standing, group_id)
+        if isinstance(one, Heard)
+        and is_to_join(one.standing, newest.group_id)
+        and one.standing.incarnation not in members
     }
     found: dict[bytes, Newcomer] = {
         key: Newcomer(one.slot, one.name, one.address, one.status) for key, one in said.items()
@@ -38,6 +44,13 @@ def newcomers_of(
             row.slot, row.name, row.address, Status.LEARNER, lag_ops, is_awaited=True
         )
     return tuple(sorted(found.values(), key=lambda one: one.slot))
+
+
+def as_blank(member: ReplicaView, there: Standing, epoch: int) -> ReplicaView:
+    """Return a member at whose address a blank replica answers."""
+    is_awaited = there.incarnation == member.incarnation and may_finish(member.slot, epoch)
+    flags = (RESERVED,) if is_awaited else ()
+    return replace(member, role=Part.NONE, status=Status.BLANK, version=there.version, flags=flags)
 
 
 def is_to_join(standing: Standing, group_id: bytes) -> bool:

@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.group_view import BEHIND, CUT_OFF, SET_BACK, Part, Reason, ReasonCode, ReplicaView
+from fusee.admin.group_view import (
+    BEHIND,
+    CUT_OFF,
+    RESERVED,
+    SET_BACK,
+    Part,
+    Reason,
+    ReasonCode,
+    ReplicaView,
+)
 from fusee.vr.clocks import APART_US_MAX
 from fusee.wire.operators import Status
 
@@ -16,7 +25,8 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
     """Return what is wrong with a member, None for nothing."""
     name = replica.name
     if replica.status == Status.BLANK:
-        return Reason(ReasonCode.REPLICA_BLANK, f"{name} has lost its directory", name)
+        what = "has not joined yet" if RESERVED in replica.flags else "has lost its directory"
+        return Reason(ReasonCode.REPLICA_BLANK, f"{name} {what}", name)
     if replica.trouble == SET_BACK:
         text = f"{name} was set back to an older copy of its directory"
         return Reason(ReasonCode.REPLICA_SET_BACK, text, name)

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from fusee.admin.asked import Unheard
-from fusee.admin.group_view import SET_BACK, GroupView, LastKnown, Part, ReasonCode, State
+from fusee.admin.group_view import RESERVED, SET_BACK, GroupView, LastKnown, Part, ReasonCode, State
 from fusee.cli.exits import ExitCode
-from fusee.cli.growth_advice import on_founding, on_newcomers
+from fusee.cli.growth_advice import on_finishing, on_founding, on_newcomers
 from fusee.cli.output import duration, print_table, print_tsv, timestamp
 from fusee.wire.operators import Status
 
@@ -185,7 +185,7 @@ def advice_on(view: GroupView) -> list[str]:
             lines.append(f"{replica.name}: {replica.text}")
         if replica.trouble == "connection_refused":
             lines.append("    its process is gone or its port is closed: look at its log there")
-        if view.epoch and replica.status == Status.BLANK:
+        if view.epoch and replica.status == Status.BLANK and RESERVED not in replica.flags:
             lines.append(
                 f"{replica.name} is on an empty directory: start it on its own one, if that is"
                 " still there. Init does not bring it back"
@@ -198,6 +198,8 @@ def advice_on(view: GroupView) -> list[str]:
     gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
     if ReasonCode.TWO_PRIMARIES in codes:
         lines.append("Stop the application and report this: an invariant of Fusee is broken")
+    elif any(RESERVED in one.flags for one in view.replicas):
+        lines.append(on_finishing(view))
     elif ReasonCode.NO_QUORUM in codes:
         who = " or ".join(gone) or "the lost directories"
         lines.append(f"Bring back {who}; nothing is lost while their disks are. Do not run init.")

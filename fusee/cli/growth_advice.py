@@ -9,15 +9,22 @@ from fusee.admin.group_view import HAS_LOG
 if TYPE_CHECKING:
     from fusee.admin.group_view import GroupView, Newcomer
 
+_CUT_OFF = "An init was cut off; the same command finishes it"
+
 
 def on_founding(view: GroupView) -> list[str]:
     """Return how blank replicas become a group."""
     lines = [f"wanted too: {stray.text}" for stray in view.strays]
-    begun = "An init was cut off; the same command finishes it" if view.group_id else ""
+    begun = _CUT_OFF if view.group_id else ""
     seeds = ",".join(view.planned) or "ADDRESS for each replica"
     old = next((one.name for one in view.replicas if HAS_LOG in one.flags), None)
     command = f"fusee cluster init --seed {seeds}{f' --from {old}' if old else ''}"
     return [*lines, f"{begun or 'To make them a group, once all of them answer'}: {command}"]
+
+
+def on_finishing(view: GroupView) -> str:
+    """Return how those join whom an init has only reserved."""
+    return f"{_CUT_OFF}: fusee cluster init --seed {','.join(one.address for one in view.replicas)}"
 
 
 def on_newcomers(view: GroupView) -> list[str]:

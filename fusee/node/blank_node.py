@@ -187,6 +187,12 @@ class BlankNode:
             return self._no_other(reserved)
         if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
             return No(NoReason.BAD_TABLE, f"{name} does not fit into the table of members")
+        if any(one.incarnation == own.incarnation for one in asked.members):
+            return No(
+                NoReason.BAD_TABLE,
+                f"{name} is in the table of members already. If an init was cut off, fusee cluster"
+                " init finishes it. Else start it on a directory that is quite empty",
+            )
         group = GroupFounded(asked.group_id, shard_count=asked.shard_count)
         new = new_learner(group, asked.epoch, asked.members, own)
         format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).

@@ -59,6 +59,27 @@ def test_a_member_on_an_empty_directory_is_told_from_one_that_is_to_be_founded(f
     assert "Bring back the lost directories; nothing is lost" in result.stdout
 
 
+@pytest.mark.parametrize("left_out", [[2], [1, 2]])
+def test_an_init_that_was_cut_off_is_to_be_run_again(fusee, left_out):
+    with staged() as group:
+        group.change(left_out, status="blank", members=())
+        result = fusee("cluster", "status", "--seed", group.addresses[0])
+    assert "blank reserved" in result.stdout
+    assert result.stdout.endswith(f"fusee cluster init --seed {','.join(group.addresses)}\n")
+    for wrong in ("replace", "Do not run init", "directory"):
+        assert wrong not in result.stdout
+
+
+def test_a_reservation_that_init_would_refuse_is_a_lost_directory(fusee):
+    with staged() as group:
+        group.change(range(2), epoch=2)
+        group.change([2], status="blank", members=())
+        result = fusee("cluster", "status", "--seed", group.addresses[0])
+    assert "r2 has lost its directory" in result.stdout
+    assert "To go on with it" not in result.stdout
+    assert "cluster init" not in result.stdout
+
+
 def test_without_a_quorum_nothing_of_the_past_is_shown_as_now_and_it_exits_4(fusee):
     with staged(view=14, log_view=13) as group:
         heard = (PeerStanding(0, heard_ms=134_000), PeerStanding(1, heard_ms=21_000))

@@ -234,6 +234,17 @@ async def test_a_blank_replica_takes_only_the_table_it_was_reserved_for():
 
 
 @in_loop
+async def test_who_is_in_the_table_already_does_not_learn_and_names_init():
+    blanks = Blanks()
+    reserved = await blanks.ask(SEEDS[2], Reserve(GROUP, 2))
+    own = msgspec.structs.replace(table()[2], incarnation=reserved.incarnation)
+    answer = await blanks.ask(SEEDS[2], Learn(GROUP, 1, (*table()[:2], own), own))
+    assert isinstance(answer, No)
+    assert "fusee cluster init" in answer.text
+    assert blanks.devices[2].size(sb.FILE) < 0
+
+
+@in_loop
 async def test_a_disk_that_fails_ends_the_blank_node():
     blanks = Blanks()
     blanks.devices[0].failure = Failure(1, errno.EIO)
