@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from fusee.admin.asked import Heard, Trouble, Unheard
 from fusee.admin.recovering import CannotRecover, look_ahead
 from fusee.io.remains import read_remains
-from fusee.log.superblock import Checkpoint
+from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
 from fusee.wire.operators import Status
 from tests.support.logs import GROUP, filled
@@ -28,6 +28,13 @@ def left(slot: int, view: int = 2, count: int = 9, rots: int = 0):
     if rots:
         log.rot(rots)
     return read_remains(log.device)
+
+
+def told(log, start_op: int = 9, epoch: int = 2):
+    """The same directory, which has heard of a later epoch and taken nothing of its log."""
+    start = id_of(chain(NOTHING, start_op)[-1])
+    log.superblock = replace(log.superblock, epoch=epoch, epoch_start=start, epoch_view=7)
+    return log
 
 
 def silent(slot: int, trouble: Trouble = Trouble.CONNECTION_REFUSED) -> Unheard:
@@ -69,6 +76,12 @@ def test_two_directories_of_three_are_a_quorum_too():
         look_ahead({"one": left(1), "other": left(0)}, [])
 
 
+def test_a_barred_directory_makes_no_quorum():
+    barred = left(0, count=4)
+    barred.superblock = replace(barred.superblock, role=Role.BARRED)
+    assert look_ahead({"sound": left(1), "barred": barred}, [silent(2)]).best == "sound"
+
+
 def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
     rotten = {"one": left(1, rots=5), "other": left(0, rots=5)}
     found = look_ahead(rotten, [silent(2)])
@@ -82,6 +95,32 @@ def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
 def test_two_copies_of_one_directory_are_one():
     copies = {"old": left(1, count=4), "new": left(1)}
     assert look_ahead(copies, []).best == "new"
+
+
+def test_a_log_that_has_only_heard_of_an_epoch_is_not_of_it():
+    copies = {"told": told(left(1, count=8), 12), "longer": left(1)}
+    assert look_ahead(copies, []).best == "longer"
+    copies = {"told": told(left(1, view=3, count=8), 12), "longer": left(1)}
+    assert look_ahead(copies, []).best == "told", "its view counts in the epoch that it is of"
+
+
+def test_a_log_is_of_an_epoch_if_it_has_the_very_batch_that_began_it():
+    assert look_ahead({"old": left(1, view=3), "told": told(left(1))}, []).best == "told"
+    astray = told(left(1))
+    astray.superblock = replace(astray.superblock, epoch_start=id_of(chain(NOTHING, 9, mark=1)[8]))
+    assert look_ahead({"astray": astray, "old": left(1, view=3)}, []).best == "old"
+
+
+def test_no_log_goes_on_that_ends_before_what_another_knows_to_be_decided():
+    assert look_ahead({"short": left(1, view=3, count=4), "long": left(1)}, []).best == "long"
+
+
+def test_the_newest_table_says_who_is_a_member_whichever_log_goes_on():
+    lagging = told(left(0, count=4), 12)
+    members = (MEMBERS[0], replace(MEMBERS[1], incarnation=b"n" * 16), MEMBERS[2])
+    lagging.superblock = replace(lagging.superblock, members=members)
+    found = look_ahead({"lagging": lagging, "replaced": left(1)}, [])
+    assert (found.best, found.epoch, found.members) == ("replaced", 2, members)
 
 
 def test_who_cannot_help_does_not_count_unless_its_log_is_newer():

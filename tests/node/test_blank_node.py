@@ -22,6 +22,7 @@ from fusee.wire.operators import (
     Found,
     Founded,
     HandOver,
+    Learn,
     No,
     Release,
     Released,
@@ -124,6 +125,18 @@ async def test_a_member_whose_log_was_removed_by_hand_has_no_identity_left():
 
 
 @in_loop
+async def test_a_learner_whose_log_was_removed_by_hand_has_no_identity_left():
+    blanks = Blanks()
+    reserved = await blanks.ask(SEEDS[1], Reserve(GROUP, 1))
+    own = msgspec.structs.replace(table()[1], incarnation=reserved.incarnation)
+    assert await blanks.ask(SEEDS[1], Learn(GROUP, 1, table(), own)) == Founded()
+    del blanks.devices[1].content[sb.FILE]
+    blanks.restart()
+    said = await blanks.ask(SEEDS[1], AskStanding())
+    assert (said.group_id, said.incarnation) == (b"", b"")
+
+
+@in_loop
 async def test_a_log_without_its_superblock_is_refused_and_waits_for_no_group():
     device = CrashDevice()
     device.create("segment-000000000001", (bytes(4096),))
@@ -221,6 +234,17 @@ async def test_a_blank_replica_takes_only_the_table_it_was_reserved_for():
 
 
 @in_loop
+async def test_who_is_in_the_table_already_does_not_learn_and_names_init():
+    blanks = Blanks()
+    reserved = await blanks.ask(SEEDS[2], Reserve(GROUP, 2))
+    own = msgspec.structs.replace(table()[2], incarnation=reserved.incarnation)
+    answer = await blanks.ask(SEEDS[2], Learn(GROUP, 1, (*table()[:2], own), own))
+    assert isinstance(answer, No)
+    assert "fusee cluster init" in answer.text
+    assert blanks.devices[2].size(sb.FILE) < 0
+
+
+@in_loop
 async def test_a_disk_that_fails_ends_the_blank_node():
     blanks = Blanks()
     blanks.devices[0].failure = Failure(1, errno.EIO)
@@ -234,10 +258,14 @@ async def test_a_disk_that_fails_ends_the_blank_node():
 # ---------------------------------------------------------------- what cannot be founded
 
 
-def blank(slot, **changes):
+def blank(slot, /, **changes):
     seed = SEEDS[slot]
     said = Standing("orders", f"r{slot}", seed, "1.0.3", Status.BLANK)
     return Heard(seed, msgspec.structs.replace(said, **changes), 1, 1)
+
+
+def reserved_for(slot, **changes):
+    return blank(slot, group_id=GROUP, slot=slot, incarnation=table()[slot].incarnation, **changes)
 
 
 @pytest.mark.parametrize(
@@ -265,6 +293,28 @@ def blank(slot, **changes):
 def test_what_cannot_be_one_group_is_refused_with_a_reason(asked, text):
     with pytest.raises(CannotFound, match=text):
         plan_founding([one.address for one in asked], asked, FRESH)
+
+
+@pytest.mark.parametrize(("slot", "epoch"), [(1, 2), (0, 1)], ids=["later_epoch", "slot_0"])
+def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, epoch):
+    asked = [Heard(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
+    asked[slot] = reserved_for(slot)
+    with pytest.raises(CannotFound, match=f"r{slot} may have been a member"):
+        plan_founding(SEEDS, asked, FRESH)
+
+
+def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
+    asked = [Heard(SEEDS[0], standing(0), 1, 1), reserved_for(1), reserved_for(2)]
+    with pytest.raises(CannotFound, match="r0 has been founded"):
+        plan_abort(SEEDS[1:], asked)
+    asked[0] = Heard(SEEDS[0], standing(0, group_id=FRESH), 1, 1)
+    assert plan_abort(SEEDS[1:], asked) == asked[1:]
+
+
+def test_an_abort_needs_the_answer_of_every_replica_that_the_code_names():
+    silent = Unheard(SEEDS[0], Trouble.NO_ANSWER, "no answer from r0", 1000)
+    with pytest.raises(CannotFound, match="every replica is needed for this: no answer from r0"):
+        plan_abort(SEEDS[1:2], [silent, reserved_for(1, named=SEEDS), reserved_for(2)])
 
 
 # ---------------------------------------------------------------- the log of a lone engine
