@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.group_view import Part
+from fusee.admin.links import together
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
 if TYPE_CHECKING:
@@ -73,9 +74,11 @@ def loss_of(view: GroupView, name: str) -> Loss | None:
         return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
     there = [one for one in view.replicas if one.keeps_up and one is not lost]
     # AD-7: whoever was told that it may be stopped is perhaps about to be.
-    left = [one.name for one in there if "drained" not in one.flags]
+    staying = [one for one in there if "drained" not in one.flags]
+    left = together(staying)
     leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]
-    who = "; ".join([", ".join(left), *leaving])
+    apart = [f"{one.name} is not connected to {left[0].name}" for one in staying if one not in left]
+    who = "; ".join([", ".join(one.name for one in left), *leaving, *apart])
     said = f"{len(left)} of {len(view.replicas)} would go on ({who})"
     if len(left) < view.quorum:
         return Loss(False, f"{said}, and {view.quorum} are needed", lost.role is Part.PRIMARY)

@@ -61,6 +61,8 @@ class ReasonCode(StrEnum):
     """It is normal, in a view that is over, or has only begun."""
     REPLICA_CUT_OFF = "replica_cut_off"
     """It does not hear the primary, or is not heard by it."""
+    REPLICA_UNCONNECTED = "replica_unconnected"
+    """It follows the primary, and has no connection to another member that does its part."""
     REPLICA_BEHIND = "replica_behind"
     """It catches up, or its disk hangs."""
     STORES_DIFFER = "stores_differ"
@@ -152,6 +154,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     refused: dict[str, int] = {}
     silence_ms: int | None = None
     quorum_ms: int | None = None
+    unconnected: tuple[str, ...] = ()
+    """Of a backup: the members that do their part, and to which it has no connection."""
 
     @property
     def is_reachable(self) -> bool:

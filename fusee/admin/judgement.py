@@ -28,6 +28,7 @@ from fusee.admin.group_view import (
     Stray,
     flags_of,
 )
+from fusee.admin.links import spare_of, with_links
 from fusee.admin.newcomers import is_to_join, newcomers_of
 from fusee.admin.reasons import reason_of
 from fusee.base.ids import OpNumber
@@ -95,6 +96,7 @@ def judge(
         else _silent(member, answers, leader, before.get(member.incarnation))
         for member in answers.members
     )
+    replicas = with_links(replicas, answers.by_slot)
     reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
     if leader is None:
         reasons.insert(0, _why_nobody_leads(answers, claims))
@@ -107,7 +109,7 @@ def judge(
         epoch=answers.epoch,
         quorum=answers.quorum,
         answering=len(answers.by_slot),
-        spare=max(0, sum(one.keeps_up for one in replicas) - answers.quorum),
+        spare=spare_of(replicas, answers.quorum),
         primary=_leader_of(leader.standing) if leader is not None else None,
         last_primary=_last_primary(answers) if leader is None else None,
         confirmed_op=_confirmed_op(leader.standing, answers.quorum) if leader is not None else None,

@@ -39,6 +39,9 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
         return Reason(ReasonCode.STORE_STUCK, f"run store of {name} stuck", name)
     if BEHIND in replica.flags:
         return Reason(ReasonCode.REPLICA_BEHIND, f"{name} far behind", name)
+    if replica.unconnected:
+        text = f"{name} not connected to {' and '.join(replica.unconnected)}"
+        return Reason(ReasonCode.REPLICA_UNCONNECTED, text, name)
     apart_ms = replica.clock_ms or 0
     if abs(apart_ms) * 1000 > APART_US_MAX:
         way = "ahead" if apart_ms > 0 else "behind"

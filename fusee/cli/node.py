@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
+from fusee.admin.caller import ask_group
 from fusee.admin.candidates import loss_of
 from fusee.admin.failover import CannotMove, plan_move
 from fusee.cli.exits import CommandFailed, ExitCode
@@ -24,6 +26,8 @@ if TYPE_CHECKING:
     from fusee.admin.group_view import GroupView, Leader, ReplicaView
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+_AGAIN_S = 0.05
 
 
 @click.group("node")
@@ -108,6 +112,7 @@ def drain(
     if move is not None:
         leader = asyncio.run(_give_way(target, view, move, grace_s, timeout_s))
         click.echo(f"{leader.replica} leads now, view {leader.view}")
+        loss = asyncio.run(_until_bearable(target.of(view), view, replica, timeout_s))
     click.echo(f"{replica.name} may be stopped: {loss.text}")
 
 
@@ -134,3 +139,30 @@ async def _give_way(
             await set_drained(target, view, move.primary, is_drained=False)
         raise
     return leader
+
+
+async def _until_bearable(
+    target: GroupTarget, view: GroupView, replica: ReplicaView, timeout_s: float
+) -> Loss:
+    """Return what the loss of who has handed over means. Fails with 1.
+
+    The new view may have begun with its help, and the others may need a moment to follow.
+    """
+    deadline = time.monotonic() + timeout_s
+    while True:
+        now = target.judged(await ask_group(target.seeds, target.tls))
+        loss = None if now is None else loss_of(now, replica.name)
+        if loss is not None and loss.is_bearable and not loss.leads:
+            return loss
+        if time.monotonic() >= deadline:
+            break
+        await asyncio.sleep(_AGAIN_S)
+    await set_drained(target, view, replica, is_drained=False)
+    if loss is None:
+        why = "the group does not answer for it"
+    else:
+        why = "it leads again" if loss.leads else f"without it {loss.text}"
+    raise CommandFailed(
+        ExitCode.FAILED,
+        f"do not stop {replica.name}: {why}. It is not drained; see: fusee cluster status",
+    )

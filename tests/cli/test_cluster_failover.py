@@ -6,6 +6,7 @@ import json
 import os
 
 import pytest
+from msgspec.structs import replace
 
 from fusee.wire.operators import Begun, CutOff, Drain, HandOver, LeaveView, No, PeerStanding, Status
 from tests.support.desks import staged
@@ -19,7 +20,9 @@ def run(fusee, group, *command, slot=1):
 def begin_view(group, view, *, op=100):
     """Let the replicas that are up be in a later view, as they are after a handover."""
     leader = view % 3
-    acked = tuple(PeerStanding(slot, durable_op=op) for slot in range(3) if slot != leader)
+    acked = tuple(
+        PeerStanding(slot, is_connected=True, durable_op=op) for slot in range(3) if slot != leader
+    )
     group.change(range(3), view=view, log_view=view, is_leading=False, status=Status.NORMAL)
     group.change([leader], is_leading=True, peers=acked)
 
@@ -259,6 +262,32 @@ def test_who_got_the_lead_just_before_it_was_drained_hands_it_over(fusee):
         group.on_question = answer
         result = run(fusee, group, "node", "drain", "--replica", "r0")
     assert result.stdout.startswith("r1 leads now, view 13\nr0 may be stopped")
+
+
+@pytest.mark.parametrize("follows_late", [False, True])
+def test_who_has_handed_over_may_be_stopped_only_once_the_others_follow(fusee, follows_late):
+    with staged() as group:
+        drain, say = handing_over(group), group.say
+        late = []
+
+        def answer(slot, question):
+            begun = drain(slot, question)
+            if isinstance(question, HandOver):
+                late.extend(range(3 if follows_late else 10_000))
+            return begun
+
+        def lagging(slot, question):
+            if slot == 2 and late:
+                late.pop()
+                return replace(group.standings[2], status=Status.VIEW_CHANGE)
+            return say(slot, question)
+
+        group.on_question, group.say = answer, lagging
+        timeout = "60" if follows_late else "0.01"
+        result = run(fusee, group, "node", "drain", "--replica", "r0", "--timeout", timeout)
+    assert result.exit_code == (0 if follows_late else 1)
+    assert ("do not stop r0: without it 1 of 3" in result.stderr) != follows_late
+    assert (group.standings[0].is_drained, not late) == (follows_late, follows_late)
 
 
 def test_a_view_change_that_is_under_way_can_be_followed_as_it_is_said(fusee):

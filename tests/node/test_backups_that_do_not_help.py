@@ -20,6 +20,7 @@ def may_be_lost(view):
 @pytest.mark.parametrize("is_deaf", [True, False])
 def test_a_backup_that_is_cut_off_from_its_primary_either_way_is_none_to_spare(is_deaf):
     group = Group()
+    group.connect()
     primary = group.primary().slot
     lonely, other = (primary + 1) % 3, (primary + 2) % 3
     group.cut.add((primary, lonely) if is_deaf else (lonely, primary))
@@ -38,6 +39,7 @@ def test_a_backup_that_is_cut_off_from_its_primary_either_way_is_none_to_spare(i
 
 def test_a_stuck_run_store_is_shown_and_its_replica_is_the_last_choice_to_lead():
     group = Group()
+    group.connect()
     group.primary()
     group.times.run(30)
     best = candidates_of(look(group))[0].replica.slot
@@ -65,3 +67,27 @@ def test_a_backup_that_is_far_behind_is_none_to_spare(lag_ops, lag_ms, is_far):
     assert [reason.code for reason in view.reasons] == ["replica_behind"] * is_far
     assert (view.spare, may_be_lost(view)) == ((0, [2]) if is_far else (1, [0, 1, 2]))
     assert not (is_far and candidates_of(view)[-1].is_eligible)
+
+
+def walled(size, *walls):
+    """A group that r0 leads. The first of each pair says that it misses the second."""
+
+    def peers(slot):
+        others = [other for other in range(size) if other != slot]
+        return tuple(PeerStanding(one, is_connected=(slot, one) not in walls) for one in others)
+
+    return judge(
+        [heard(standing(one, size=size, view=15, peers=peers(one))) for one in range(size)]
+    )
+
+
+def test_the_primary_is_none_to_spare_while_its_backups_are_not_connected():
+    view = walled(3, (1, 2))
+    assert (view.state, view.spare, may_be_lost(view)) == ("degraded", 0, [1, 2])
+    assert [reason.text for reason in view.reasons] == ["r1 not connected to r2"]
+    assert "(r1; r2 is not connected to r1)" in loss_of(view, "r0").text
+
+
+def test_one_who_is_connected_to_a_quorum_of_the_others_is_enough():
+    view = walled(5, (1, 2), (1, 3), (2, 3))
+    assert (view.state, view.spare, may_be_lost(view)) == ("degraded", 1, [0, 1, 2, 3, 4])
