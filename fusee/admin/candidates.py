@@ -74,11 +74,13 @@ def loss_of(view: GroupView, name: str) -> Loss | None:
         return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
     there = [one for one in view.replicas if one.keeps_up and one is not lost]
     # AD-7: whoever was told that it may be stopped is perhaps about to be.
-    staying = [one for one in there if "drained" not in one.flags]
+    staying = [one for one in there if one.can_go_on and "drained" not in one.flags]
     left = together(staying)
     leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]
     apart = [f"{one.name} is not connected to {left[0].name}" for one in staying if one not in left]
-    who = "; ".join([", ".join(one.name for one in left), *leaving, *apart])
+    repairing = [f"{one.name} is repairing its log" for one in there if not one.can_go_on]
+    names = ", ".join(one.name for one in left) or "nobody"
+    who = "; ".join([names, *leaving, *repairing, *apart])
     said = f"{len(left)} of {len(view.replicas)} would go on ({who})"
     if len(left) < view.quorum:
         return Loss(False, f"{said}, and {view.quorum} are needed", lost.role is Part.PRIMARY)

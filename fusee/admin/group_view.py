@@ -172,6 +172,11 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether the next commit could rest on it (AD-9)."""
         return self.does_its_part and BEHIND not in self.flags
 
+    @property
+    def can_go_on(self) -> bool:
+        """Whether it counts when another one is lost, who may have what it is repairing."""
+        return self.keeps_up and "repairing" not in self.flags
+
 
 class Leader(msgspec.Struct, frozen=True):
     """Who leads, or did."""

@@ -51,7 +51,7 @@ def _are_linked(one: ReplicaView, other: ReplicaView) -> bool:
 
 def spare_of(replicas: Sequence[ReplicaView], quorum: int) -> int:
     """Return how many members can be lost, whichever they are."""
-    there = [one for one in replicas if one.keeps_up]
+    there = [one for one in replicas if one.can_go_on]
     return sum(
         all(len(together(left)) >= quorum for left in combinations(there, count))
         for count in range(quorum, len(there))

@@ -91,3 +91,10 @@ def test_the_primary_is_none_to_spare_while_its_backups_are_not_connected():
 def test_one_who_is_connected_to_a_quorum_of_the_others_is_enough():
     view = walled(5, (1, 2), (1, 3), (2, 3))
     assert (view.state, view.spare, may_be_lost(view)) == ("degraded", 1, [0, 1, 2, 3, 4])
+
+
+@pytest.mark.parametrize(("repairing", "may_go"), [((1, 2), []), ((2,), [2])])
+def test_who_repairs_its_log_is_none_to_spare(repairing, may_go):
+    view = judge([heard(standing(slot, is_repairing=slot in repairing)) for slot in range(3)])
+    assert (view.spare, may_be_lost(view)) == (0, may_go)
+    assert "r2 is repairing its log" in loss_of(view, "r0").text
