@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.joining import CannotJoin, check_new
+from fusee.admin.joining import CannotJoin, check_apart, check_new
 from fusee.vr.quorum import GROUP_SIZES
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ def slots_of(view: GroupView, new: Sequence[Standing]) -> list[int]:
     slots = range(count, next_size)
     for said in new:
         check_new(view, said, slots)
-    _check_alike(view, new)
+    check_apart([*view.replicas, *new])
     taken = {said.slot for said in new if said.group_id}
     free = iter([slot for slot in slots if slot not in taken])
     found = [said.slot if said.group_id else next(free, -1) for said in new]
@@ -50,11 +50,3 @@ def slots_of(view: GroupView, new: Sequence[Standing]) -> list[int]:
             " with an empty directory again"
         )
     return found
-
-
-def _check_alike(view: GroupView, new: Sequence[Standing]) -> None:
-    for what in ("name", "address"):
-        values = [getattr(one, what) for one in (*view.replicas, *new)]
-        twice = next((value for value in values if values.count(value) > 1), None)
-        if twice is not None:
-            raise CannotJoin(f"two replicas would have the {what} {twice}")

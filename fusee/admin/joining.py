@@ -13,9 +13,9 @@ from fusee.log.superblock import Member
 from fusee.wire.operators import Founded, Learn, No, NoReason, Replaced, Reserve, Reserved, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Sequence
 
-    from fusee.admin.group_view import GroupView
+    from fusee.admin.group_view import GroupView, ReplicaView
     from fusee.wire.operators import Answer, Question, Standing
 
     Ask = Callable[[Question], Awaitable[Answer]]
@@ -43,6 +43,15 @@ def check_new(view: GroupView, new: Standing, slots: range) -> None:
         raise CannotJoin(
             f"{new.name} is in status {new.status}, and not blank: begin with an empty directory"
         )
+
+
+def check_apart(replicas: Sequence[ReplicaView | Standing]) -> None:
+    """Check that these can be in one table, before anybody is reserved. Raises `CannotJoin`."""
+    for what in ("name", "address"):
+        values = [getattr(one, what) for one in replicas]
+        twice = next((value for value in values if values.count(value) > 1), None)
+        if twice is not None:
+            raise CannotJoin(f"two replicas would have the {what} {twice}")
 
 
 async def teach(view: GroupView, slot: int, new: Standing, ask: Ask) -> Member:

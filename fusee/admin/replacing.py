@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.joining import CannotJoin, check_new
+from fusee.admin.joining import CannotJoin, check_apart, check_new
 
 if TYPE_CHECKING:
     from fusee.admin.group_view import GroupView, ReplicaView
@@ -24,3 +24,4 @@ def check_old(view: GroupView, old: ReplicaView, new: Standing, *, is_sure: bool
             " be started again on its old directory then"
         )
     check_new(view, new, range(old.slot, old.slot + 1))
+    check_apart([new if one.slot == old.slot else one for one in view.replicas])

@@ -69,6 +69,13 @@ def test_whoever_else_it_is_may_not(new):
         check_old(*without(1), new, is_sure=True)
 
 
+@pytest.mark.parametrize("what", ["name", "address"])
+def test_the_name_or_address_of_another_member_is_refused_before_anybody_is_reserved(what):
+    new = replace(blank(1), **{what: getattr(blank(2), what)})
+    with pytest.raises(CannotJoin, match=f"two replicas would have the {what}"):
+        check_old(*without(1), new, is_sure=True)
+
+
 def test_a_member_that_does_its_part_is_replaced_only_if_the_operator_is_sure():
     view = judge([heard(standing(slot)) for slot in range(3)])
     assert view is not None
