@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.joining import CannotJoin, check_apart, check_new
+from fusee.admin.joining import CannotJoin, check_apart, check_new, joined_as
 from fusee.vr.quorum import GROUP_SIZES
 
 if TYPE_CHECKING:
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 
 def members_since(view: GroupView, new: Sequence[Standing]) -> tuple[Member, ...]:
-    """Return the rows of the new ones if all of them are members already; else none."""
-    table = {one.incarnation: one for said in new for one in said.members}
-    there = [table.get(said.incarnation) for said in new if said.group_id == view.group_id]
-    rows = tuple(row for row in there if row is not None)
-    return rows if len(rows) == len(new) else ()
+    """Return the rows of the new ones if they are the members that a growth adds; else none."""
+    rows = tuple(row for said in new if (row := joined_as(view, said)) is not None)
+    size = max((len(said.members) for said in new), default=0)
+    are_last = sorted(row.slot for row in rows) == [size - 2, size - 1]
+    return rows if are_last and len(rows) == len(new) else ()
 
 
 def slots_of(view: GroupView, new: Sequence[Standing]) -> list[int]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import Member
+from fusee.vr.table import FIRST_EPOCH
 from fusee.wire.operators import Founded, Learn, No, NoReason, Replaced, Reserve, Reserved, Status
 
 if TYPE_CHECKING:
@@ -31,6 +32,16 @@ class CannotJoin(Exception):
 
 class NotInTime(Exception):
     """The members are as before when the time is up; the text says who was waited for."""
+
+
+def joined_as(view: GroupView, new: Standing) -> Member | None:
+    """Return the row of a replica that is a member, unless the members have never changed."""
+    if new.group_id != view.group_id or new.epoch <= FIRST_EPOCH:
+        return None
+    is_in_view = any(one.incarnation == new.incarnation for one in view.replicas)
+    if view.epoch > new.epoch and not is_in_view:
+        return None  # It was replaced itself, and has not heard of it.
+    return next((one for one in new.members if one.incarnation == new.incarnation), None)
 
 
 def check_new(view: GroupView, new: Standing, slots: range) -> None:

@@ -4,11 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.joining import CannotJoin, check_apart, check_new
+from fusee.admin.joining import CannotJoin, check_apart, check_new, joined_as
 
 if TYPE_CHECKING:
     from fusee.admin.group_view import GroupView, ReplicaView
+    from fusee.log.superblock import Member
     from fusee.wire.operators import Standing
+
+
+def successor_of(view: GroupView, name: str, new: Standing) -> Member | None:
+    """Return the row of who answers with `new`, if nothing is left to do for a replacement.
+
+    No table says whose place a member took: one of another name counts once `name` is gone.
+    """
+    row = joined_as(view, new)
+    is_still_there = any(one.name == name for one in new.members if one != row)
+    return None if is_still_there else row
 
 
 def check_old(view: GroupView, old: ReplicaView, new: Standing, *, is_sure: bool) -> None:

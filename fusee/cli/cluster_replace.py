@@ -9,7 +9,7 @@ import click
 
 from fusee.admin.caller import NoAnswer, ask
 from fusee.admin.joining import CannotJoin, teach
-from fusee.admin.replacing import check_old
+from fusee.admin.replacing import check_old, successor_of
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.group_target import (
@@ -62,6 +62,8 @@ def replace(
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
         raise failure_of_call(error) from None
+    if any(one.incarnation == member.incarnation for one in view.replicas):
+        click.echo(f"note: {member.name} was a member already; nothing was changed", err=True)
     if output == JSON:
         print_json({"replica": member.name, "address": member.address, "epoch": epoch})
     else:
@@ -86,8 +88,8 @@ async def _decided(
     target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, deadline: float
 ) -> tuple[Member, int]:
     new = await standing_at(target, address)
-    there = next((one for one in new.members if one.incarnation == new.incarnation), None)
-    if there is not None and there.name == name and new.group_id == view.group_id:
+    there = successor_of(view, name, new)
+    if there is not None:
         return there, new.epoch  # It was done before.
     old = view.named(name)
     if old is None:

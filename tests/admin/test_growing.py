@@ -59,9 +59,15 @@ def test_what_does_not_fit_is_refused_with_a_reason(size, joining, text):
 
 def test_a_growth_that_was_done_is_known_by_its_members():
     view = group(3)
-    assert members_since(view, [standing(1), standing(2)]) == table()[1:]
-    assert members_since(view, [standing(1), new(2)]) == ()
-    assert members_since(view, [standing(1), standing(2, group_id=b"another group!!!")]) == ()
+    one, two = standing(1, epoch=2), standing(2, epoch=2)
+    assert members_since(view, [one, two]) == table()[1:]
+    assert members_since(view, [one, new(2)]) == ()
+    assert members_since(view, [one, replace(two, group_id=b"another group!!!")]) == ()
+
+
+@pytest.mark.parametrize(("slots", "epoch"), [((1, 2), 1), ((0, 1), 2), ((2,), 2)])
+def test_members_that_no_growth_has_added_are_not_taken_for_one(slots, epoch):
+    assert members_since(group(3), [standing(slot, epoch=epoch) for slot in slots]) == ()
 
 
 @in_loop
