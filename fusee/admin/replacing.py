@@ -36,3 +36,18 @@ def check_old(view: GroupView, old: ReplicaView, new: Standing, *, is_sure: bool
         )
     check_new(view, new, range(old.slot, old.slot + 1))
     check_apart([new if one.slot == old.slot else one for one in view.replicas])
+
+
+def check_again(
+    now: GroupView, old: ReplicaView, new: Standing, row: Member, *, is_sure: bool
+) -> None:
+    """Check that a later look still allows to put `row` in for `old`. Raises `CannotJoin`."""
+    there = now.replicas[old.slot]
+    if there.incarnation == row.incarnation:
+        return
+    if there.incarnation != old.incarnation:
+        raise CannotJoin(
+            f"{old.name} was replaced meanwhile, by {there.name} at {there.address}. End the one"
+            f" at {row.address}; see: fusee cluster status"
+        )
+    check_old(now, there, new, is_sure=is_sure)

@@ -9,7 +9,7 @@ import click
 
 from fusee.admin.caller import NoAnswer, ask
 from fusee.admin.joining import CannotJoin, teach
-from fusee.admin.replacing import check_old, successor_of
+from fusee.admin.replacing import check_again, check_old, successor_of
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.group_target import (
@@ -98,6 +98,7 @@ async def _decided(
     member = await teach(view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S))
 
     def question(now: GroupView, within_ms: int) -> Replace:
+        check_again(now, old, new, member, is_sure=is_sure)
         return Replace(now.group_id, now.epoch, member, within_ms)
 
     return member, await until_members(target, f"{name} is", question, deadline)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
+from fusee.wire.operators import No, Replace, Replaced, Status
 from tests.support.desks import staged
+from tests.support.standings import GROUP, blank
 
 
 def run(fusee, group, name, address, *options):
@@ -35,3 +38,32 @@ def test_a_replacement_by_one_of_another_name_is_found_done(fusee):
     assert (again.exit_code, other.exit_code) == (0, 5)
     assert again.stdout == f"replaced: r7 at {group.addresses[2]} is a member since epoch 2\n"
     assert "r7 was a member already; nothing was changed" in again.stderr
+
+
+def learning(group, slot):
+    """Let a learner answer at the address of a member; return how the member stood."""
+    member = group.standings[slot]
+    own = {"group_id": GROUP, "incarnation": b"the learner's..."}
+    group.standings[slot] = replace(blank(slot), status=Status.LEARNER, slot=slot, **own)
+    return member
+
+
+@pytest.mark.parametrize(
+    ("is_replaced", "text"), [(True, "r2 was replaced meanwhile"), (False, "does its part")]
+)
+def test_who_has_the_place_at_the_second_attempt_keeps_it(fusee, is_replaced, text):
+    with staged() as group:
+        member = learning(group, 2)
+
+        def answer(slot, question):
+            if group.standings[2].members:
+                return Replaced(question.epoch)
+            group.standings[2] = member
+            if is_replaced:
+                put(group, 2, incarnation=b"another disk....")
+            return No("other_epoch" if is_replaced else "not_leading", "look again")
+
+        group.on_question = answer
+        result = run(fusee, group, "r2", group.addresses[2], *["--yes"] * is_replaced)
+    assert (result.exit_code, text in result.stderr) == (5, True)
+    assert sum(isinstance(question, Replace) for _, question in group.asked) == 1
