@@ -53,8 +53,7 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
             try:
                 epoch = epoch_of(await ask(primary, asked, target.tls, left_s + MEMBER_S))
             except NoAnswer as error:
-                missing = str(error)
-                continue  # It was lost meanwhile; another one will lead.
+                missing, epoch = str(error), None  # It was lost meanwhile; another one will lead.
             except NotInTime as error:
                 missing = str(error)
                 break

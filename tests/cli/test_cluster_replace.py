@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from fusee.cli.joining import AGAIN_S
 from fusee.wire.operators import No, Replace, Replaced, Status
 from tests.support.desks import staged
 from tests.support.standings import GROUP, blank
@@ -67,3 +68,14 @@ def test_who_has_the_place_at_the_second_attempt_keeps_it(fusee, is_replaced, te
         result = run(fusee, group, "r2", group.addresses[2], *["--yes"] * is_replaced)
     assert (result.exit_code, text in result.stderr) == (5, True)
     assert sum(isinstance(question, Replace) for _, question in group.asked) == 1
+
+
+def test_a_primary_that_takes_no_call_is_asked_again_only_after_a_pause(fusee):
+    pauses = 6
+    with staged() as group:
+        put(group, 0, address="127.0.0.1:1")  # As a seed it is still seen to lead.
+        learning(group, 2)
+        result = run(fusee, group, "r2", group.addresses[2], "--timeout", pauses * AGAIN_S)
+    assert result.exit_code == 6
+    looks = sum(slot == 0 for slot, _ in group.asked)
+    assert looks <= pauses + 2
