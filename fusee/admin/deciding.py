@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.asked import Asked
-    from fusee.admin.group_view import GroupView
+    from fusee.admin.group_view import GroupView, ReplicaView
 
 
 class CannotDecide(Exception):
@@ -71,3 +71,35 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> Open | None:
 def question_of(view: GroupView, found: Open) -> GiveUp:
     """Return what every member that answers is told."""
     return GiveUp(view.group_id, found.op, found.hash)
+
+
+class Outcome(msgspec.Struct, frozen=True):
+    """What is known of the batch once somebody leads."""
+
+    is_dropped: bool
+    """False where that is not known: who came back may have had it."""
+    back: tuple[str, ...]
+    """Members that were silent, and have been heard since."""
+    away: tuple[str, ...]
+    """Members that were silent, and do not follow the new log."""
+
+
+def outcome_of(found: Open, now: GroupView, since_ms: float) -> Outcome:
+    """Return what a look with a primary says of a batch that was open `since_ms` ago.
+
+    A log that reaches the op proves nothing: the new view may have ordered another batch there.
+    """
+    assert now.primary is not None
+    silent = [one for one in now.replicas if one.name in found.silent]
+    back = tuple(one.name for one in silent if _was_heard(one, since_ms))
+    # A primary leads once all that it inherited is committed.
+    is_shorter = (now.commit_op or 0) < found.op
+    away = tuple(one.name for one in silent if not one.does_its_part)
+    return Outcome(is_shorter or not back, back, away)
+
+
+def _was_heard(replica: ReplicaView, since_ms: float) -> bool:
+    if replica.is_reachable:
+        return replica.status not in NO_PART
+    known = replica.last_known
+    return known is not None and known.age_ms is not None and known.age_ms <= since_ms

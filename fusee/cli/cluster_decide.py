@@ -11,7 +11,7 @@ import click
 import msgspec
 
 from fusee.admin.caller import NoAnswer, ask, ask_group
-from fusee.admin.deciding import CannotDecide, find_open, question_of
+from fusee.admin.deciding import CannotDecide, find_open, outcome_of, question_of
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, founded, group_options
 from fusee.cli.moving import asker
@@ -19,8 +19,8 @@ from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
 
 if TYPE_CHECKING:
-    from fusee.admin.deciding import Open
-    from fusee.admin.group_view import GroupView, Leader
+    from fusee.admin.deciding import Open, Outcome
+    from fusee.admin.group_view import GroupView
 
 AGAIN_S = 0.05
 
@@ -45,6 +45,7 @@ def decide(
     """
     if accept_data_loss != (drop_op is not None):
         raise click.UsageError("--drop-op OP and --accept-data-loss belong together")
+    began = time.monotonic()
     asked = asyncio.run(ask_group(target.seeds, target.tls))
     view = founded(target.seen(asked))
     target = target.of(view)
@@ -61,15 +62,8 @@ def decide(
         raise CommandFailed(
             ExitCode.REFUSED, f"refused: it is op {found.op:,} that is open, and not {drop_op:,}"
         )
-    leader = asyncio.run(_drop(target, view, found, timeout_s))
-    _warn_of_silent(found)
-    if output == JSON:
-        print_json({"dropped_op": found.op, "primary": leader.replica, "view": leader.view})
-    else:
-        click.echo(
-            f"decided: the log goes on behind op {found.op - 1:,}; {leader.replica} leads view"
-            f" {leader.view}"
-        )
+    now = asyncio.run(_drop(target, view, found, timeout_s))
+    _tell(found, now, outcome_of(found, now, (time.monotonic() - began) * 1000), output)
 
 
 def _nothing_open(view: GroupView) -> CommandFailed:
@@ -105,18 +99,36 @@ def _show(found: Open, output: str) -> None:
     )
 
 
-def _warn_of_silent(found: Open) -> None:
-    """Whoever knows the batch to be committed takes the new log for a fork (B-3)."""
-    for name in found.silent:
+def _tell(found: Open, now: GroupView, outcome: Outcome, output: str) -> None:
+    leader = now.primary
+    assert leader is not None
+    _warn_of_silent(found, outcome)
+    leads = f"{leader.replica} leads view {leader.view}"
+    if output == JSON:
+        dropped = {"dropped_op": found.op if outcome.is_dropped else None, "back": outcome.back}
+        print_json(dropped | {"primary": leader.replica, "view": leader.view})
+    elif outcome.is_dropped:
+        click.echo(f"decided: the log goes on behind op {found.op - 1:,}; {leads}")
+    else:
         click.echo(
-            f"Never start {name} on its directory again: it may know op {found.op:,} to be"
+            f"{leads}. {' and '.join(outcome.back)} came back meanwhile, so op {found.op:,} may"
+            " have been kept"
+        )
+
+
+def _warn_of_silent(found: Open, outcome: Outcome) -> None:
+    """Whoever knows the batch to be committed takes the new log for a fork (B-3)."""
+    never = "Never" if outcome.is_dropped else "Unless the batch was kept, never"
+    for name in outcome.away:
+        click.echo(
+            f"{never} start {name} on its directory again: it may know op {found.op:,} to be"
             " committed, and stop the others. To give its place to another one: fusee cluster"
             f" replace {name} --with ADDRESS",
             err=True,
         )
 
 
-async def _drop(target: GroupTarget, view: GroupView, found: Open, timeout_s: float) -> Leader:
+async def _drop(target: GroupTarget, view: GroupView, found: Open, timeout_s: float) -> GroupView:
     """Tell everybody until somebody leads: who leads next is not known, and some may restart."""
     deadline = time.monotonic() + timeout_s
     question = msgspec.structs.replace(question_of(view, found), by=asker())
@@ -128,7 +140,7 @@ async def _drop(target: GroupTarget, view: GroupView, found: Open, timeout_s: fl
         await asyncio.sleep(AGAIN_S)
         look = target.judged(await ask_group(target.seeds, target.tls))
         if look is not None and look.primary is not None:
-            return look.primary
+            return look
         if time.monotonic() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
