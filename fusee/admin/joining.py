@@ -10,12 +10,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import Member
+from fusee.vr.table import FIRST_EPOCH
 from fusee.wire.operators import Founded, Learn, No, NoReason, Replaced, Reserve, Reserved, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Sequence
 
-    from fusee.admin.group_view import GroupView
+    from fusee.admin.group_view import GroupView, ReplicaView
     from fusee.wire.operators import Answer, Question, Standing
 
     Ask = Callable[[Question], Awaitable[Answer]]
@@ -33,6 +34,16 @@ class NotInTime(Exception):
     """The members are as before when the time is up; the text says who was waited for."""
 
 
+def joined_as(view: GroupView, new: Standing) -> Member | None:
+    """Return the row of a replica that is a member, unless the members have never changed."""
+    if new.group_id != view.group_id or new.epoch <= FIRST_EPOCH:
+        return None
+    is_in_view = any(one.incarnation == new.incarnation for one in view.replicas)
+    if view.epoch > new.epoch and not is_in_view:
+        return None  # It was replaced itself, and has not heard of it.
+    return next((one for one in new.members if one.incarnation == new.incarnation), None)
+
+
 def check_new(view: GroupView, new: Standing, slots: range) -> None:
     """Check that a replica may learn, to have one of these slots. Raises `CannotJoin`."""
     if new.cluster != view.cluster:
@@ -43,6 +54,15 @@ def check_new(view: GroupView, new: Standing, slots: range) -> None:
         raise CannotJoin(
             f"{new.name} is in status {new.status}, and not blank: begin with an empty directory"
         )
+
+
+def check_apart(replicas: Sequence[ReplicaView | Standing]) -> None:
+    """Check that these can be in one table, before anybody is reserved. Raises `CannotJoin`."""
+    for what in ("name", "address"):
+        values = [getattr(one, what) for one in replicas]
+        twice = next((value for value in values if values.count(value) > 1), None)
+        if twice is not None:
+            raise CannotJoin(f"two replicas would have the {what} {twice}")
 
 
 async def teach(view: GroupView, slot: int, new: Standing, ask: Ask) -> Member:
