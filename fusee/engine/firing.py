@@ -29,8 +29,8 @@ def fire_timers(core: Core, timers_max: int) -> None:
         if key.position == PARKED_POSITION:
             core.parking.is_due(key)
             continue
-        run = core.table.find(key.workflow_id, key.ordinal)
-        if isinstance(run, Run) and run.timers.get(key.position) == key:
+        run = core.table.waiting_for(key)
+        if run is not None:
             del run.timers[key.position]
             _fired(core, run, key.position)
     core.parking.go_on()

@@ -103,8 +103,8 @@ class Parking:
         coming = self._coming = [run for run in self._coming if is_coming(run)]
         while due and len(coming) < COMING_MAX:
             key = due.popleft()
-            run = core.table.find(key.workflow_id, key.ordinal)
-            if isinstance(run, Run) and run.timers.get(PARKED_POSITION) == key:
+            run = core.table.waiting_for(key)
+            if run is not None:
                 del run.timers[PARKED_POSITION]
                 core.queue(run)  # Its own replay finds the timer overdue.
                 coming.append(run)

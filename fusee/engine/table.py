@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from fusee.engine.index import RunIndex, StoredRun
+    from fusee.engine.timers import TimerKey
     from fusee.record.kinds import Started
 
 PAGE_RUNS = 200
@@ -166,6 +167,11 @@ class RunTable:
         """Return where to look on below a run that is gone: a million may have gone with it."""
         older = [one for of, one in self._older if of == workflow_id and one < ordinal]
         return max([self.index.kept_ordinal(workflow_id, ordinal - 1), *older])
+
+    def waiting_for(self, key: TimerKey) -> Run | None:
+        """Return the run of a timer, unless it has another one there by now, or none."""
+        run = self.find(key.workflow_id, key.ordinal)
+        return run if isinstance(run, Run) and run.timers.get(key.position) == key else None
 
     def open_run(self, workflow_id: str, ordinal: int) -> Run:
         """Return the open run that a recovered group belongs to. Raises `DamagedTable`."""

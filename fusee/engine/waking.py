@@ -99,12 +99,8 @@ class Waking:
         while withheld and (first is None or withheld[0] <= first):
             key = heappop(withheld)
             # Of parked runs it is asked when there is room for them (PK-6).
-            if key.position in (PARKED_POSITION, LOOK_POSITION) or self._is_armed(key):
+            if key.position in (PARKED_POSITION, LOOK_POSITION) or core.table.waiting_for(key):
                 core.timers.add(key)
-
-    def _is_armed(self, key: TimerKey) -> bool:
-        run = self._core.table.find(key.workflow_id, key.ordinal)
-        return isinstance(run, Run) and run.timers.get(key.position) == key
 
 
 def is_coming(run: Run) -> bool:

@@ -15,14 +15,11 @@ from tests.engine.test_roles import core_of
 
 
 def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after_it():
-    log, disk = RunLog(), StoreDisk()
+    log = RunLog()
     for workflow_id in ("ends", "sleeps"):
         log.start(workflow_id)
         log.park(workflow_id, due_us=1)
-    log.seal()
-    database = open_database(disk, GROUP_ID, base_op=0)
-    database.apply(log.batches)
-    stored = Stored(database, disk)
+    stored = stored_with(log)
     log.close("ends")
     log.start("ends")
     log.close("ends")
