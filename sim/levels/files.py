@@ -11,20 +11,15 @@ A seed is the same only with the same SQLite.
 from __future__ import annotations
 
 import sqlite3
-from collections import Counter
 from contextlib import closing
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.marks import Marks
-from fusee.testing.outcome import SeedOutcome, Verdict
-from fusee.testing.seeds import stream
-from fusee.testing.trace import Trace
+from fusee.testing.outcome import SeedOutcome
 from sim.files.cached import LOSSES
 from sim.files.volume import OPERATIONS
 from sim.files.world import FileWorld
-from sim.judging import judge
 from sim.store.changes import change
+from sim.store.seed import Options, StoreSeed
 from sim.store.world import Broken
 
 if TYPE_CHECKING:
@@ -42,47 +37,26 @@ MARKS: Final = (
     *("disk:full", "checkpoint:given", "checkpoint:taken", "open:refused"),
 )
 WORK: Final = {"batches": 20, "lives": 3}
-EVENTS_MAX: Final = 1 << 20
-
-
-@dataclass(frozen=True)
-class Options:
-    """What a command line can switch off."""
-
-    without: frozenset[str] = frozenset()
-    events_max: int = EVENTS_MAX
 
 
 def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
     run = _Run(seed, options)
     try:
-        verdict, violations = judge(run.run, Broken)
+        return run.outcome()
     finally:
         run.world.volume.close()
-    return SeedOutcome(
-        seed,
-        verdict,
-        violations,
-        run.trace.hash,
-        {"batches": len(run.world.log.batches), "lives": run.world.lives, **run.counters},
-        run.marks.names(),
-        () if verdict is Verdict.CLEAN else run.trace.lines(),
-    )
 
 
-class _Run:
+class _Run(StoreSeed):
     """One seed."""
 
+    world: FileWorld
+
     def __init__(self, seed: int, options: Options) -> None:
+        super().__init__(seed, options)
         self.world = FileWorld(seed)
-        self.trace = Trace()
-        self.marks = Marks()
-        self.counters: Counter[str] = Counter()
-        self._events_max = options.events_max
         self._families = [family for family in FAMILIES if family not in options.without]
-        self._random = stream(seed, "runs")
-        self._faults = stream(seed, "faults")
         self._doing = ""
         self._has_failed = False
         """Whether an operation of this process has."""
@@ -91,7 +65,7 @@ class _Run:
         """Let things happen, and look at the store now and then."""
         random, world = self._random, self.world
         self._open()
-        for _ in range(min(random.randrange(50, 200), self._events_max)):
+        for _ in range(min(random.randrange(50, 200), self._options.events_max)):
             self._doing = "apply"
             change(world.log, random, self.marks)
             if random.random() < 0.4:

@@ -9,19 +9,15 @@ are compared with what is true, and its content with that of a store that was bu
 from __future__ import annotations
 
 import sqlite3
-from collections import Counter
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
 from fusee.testing.device import PowerLost
-from fusee.testing.marks import Marks
-from fusee.testing.outcome import SeedOutcome, Verdict
+from fusee.testing.outcome import SeedOutcome
 from fusee.testing.seeds import stream
-from fusee.testing.trace import Trace
-from sim.judging import judge
 from sim.store.changes import RUN_MARKS, change
-from sim.store.world import Broken, Countdown, StoreWorld
+from sim.store.seed import Options, StoreSeed
+from sim.store.world import Countdown, StoreWorld
 
 if TYPE_CHECKING:
     from random import Random
@@ -36,45 +32,23 @@ MARKS: Final = (
     *RUN_MARKS,
 )
 WORK: Final = {"batches": 20, "lives": 3}
-EVENTS_MAX: Final = 1 << 20
 QUEUES_BYTES: Final = (0, 2_000, STORE_QUEUE_BYTES_MAX)
 """What finds no room in the queue is read from the log."""
 
 
-@dataclass(frozen=True)
-class Options:
-    """What a command line can switch off."""
-
-    without: frozenset[str] = frozenset()
-    events_max: int = EVENTS_MAX
-
-
 def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
-    run = _Run(seed, options)
-    verdict, violations = judge(run.run, Broken)
-    return SeedOutcome(
-        seed,
-        verdict,
-        violations,
-        run.trace.hash,
-        {"batches": len(run.world.log.batches), "lives": run.world.lives, **run.counters},
-        run.marks.names(),
-        () if verdict is Verdict.CLEAN else run.trace.lines(),
-    )
+    return _Run(seed, options).outcome()
 
 
-class _Run:
+class _Run(StoreSeed):
     """One seed."""
 
+    world: StoreWorld
+
     def __init__(self, seed: int, options: Options) -> None:
+        super().__init__(seed, options)
         self.world = StoreWorld(stream(seed, "queue").choice(QUEUES_BYTES))
-        self.trace = Trace()
-        self.marks = Marks()
-        self.counters: Counter[str] = Counter()
-        self._options = options
-        self._random = stream(seed, "runs")
-        self._faults = stream(seed, "faults")
 
     def run(self) -> None:
         """Let things happen, and look at the store now and then."""

@@ -1,0 +1,59 @@
+"""What the seeds of the store level and of the files level have in common."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from fusee.testing.marks import Marks
+from fusee.testing.outcome import SeedOutcome, Verdict
+from fusee.testing.seeds import stream
+from fusee.testing.trace import Trace
+from sim.judging import judge
+from sim.store.world import Broken
+
+if TYPE_CHECKING:
+    from sim.store.world import KeptStore
+
+EVENTS_MAX: Final = 1 << 20
+
+
+@dataclass(frozen=True)
+class Options:
+    """What a command line can switch off."""
+
+    without: frozenset[str] = frozenset()
+    events_max: int = EVENTS_MAX
+
+
+class StoreSeed:
+    """One seed."""
+
+    world: KeptStore
+
+    def __init__(self, seed: int, options: Options) -> None:
+        self.trace = Trace()
+        self.marks = Marks()
+        self.counters: Counter[str] = Counter()
+        self._seed = seed
+        self._options = options
+        self._random = stream(seed, "runs")
+        self._faults = stream(seed, "faults")
+
+    def run(self) -> None:
+        """Let things happen, and look at the store now and then."""
+        raise NotImplementedError
+
+    def outcome(self) -> SeedOutcome:
+        """Run it to its end."""
+        verdict, violations = judge(self.run, Broken)
+        return SeedOutcome(
+            self._seed,
+            verdict,
+            violations,
+            self.trace.hash,
+            {"batches": len(self.world.log.batches), "lives": self.world.lives, **self.counters},
+            self.marks.names(),
+            () if verdict is Verdict.CLEAN else self.trace.lines(),
+        )
