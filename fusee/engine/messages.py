@@ -16,7 +16,7 @@ from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.continuing import missing_signals, signals_in, was_read_before
 from fusee.engine.run import Finished, Run, Signals
 from fusee.record.group import decode_journal, encode_records
-from fusee.record.kinds import SignalReceived
+from fusee.record.kinds import SignalReceived, Status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -41,6 +41,10 @@ class Refused(Exception):
 
 def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotFound:
     """Return the error for an ID that was never used, or has no such run any more."""
+    if ordinal is not None and table.find(workflow_id, ordinal) is not None:
+        kept = table.newest_of_chain(workflow_id, ordinal)
+        if kept is not None and kept.closed_status is Status.CONTINUED:
+            ordinal = kept.ordinal + 1  # The run of the handle is there, but not where it leads.
     last = table.last_ordinal(workflow_id)
     if 0 < (ordinal or last) <= last:
         gone = ordinal or last

@@ -142,6 +142,11 @@ class RunTable:
         found = self.find(workflow_id, ordinal)
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
             return found
+        newest = self.newest_of_chain(workflow_id, ordinal)
+        return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+
+    def newest_of_chain(self, workflow_id: str, ordinal: int) -> Run | Finished | None:
+        """Return the newest that is kept of a run and those that continue it."""
         # By halving, from the newest one on: a later run never begins its chain earlier.
         low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
         middle = high
@@ -152,7 +157,7 @@ class RunTable:
             else:
                 low, newest = middle + 1, found or newest
             middle = (low + high) // 2
-        return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+        return newest
 
     def _newest_of(self, workflow_id: str, first: int, last: int) -> Run | Finished | None:
         """Return the newest run between two ordinals that is kept."""

@@ -14,6 +14,7 @@ from fusee.base.errors import (
     Backlogged,
     CodeError,
     PendingAtContinue,
+    RunNotFound,
     WorkflowFailed,
     WorkflowFinished,
 )
@@ -338,3 +339,19 @@ async def test_a_failure_reads_the_same_however_far_the_chain_was_when_it_was_as
         for result in (early, run.result()):
             with pytest.raises(WorkflowFailed, match="run w/1 failed"):
                 await result
+
+
+@in_loop
+async def test_a_chain_whose_last_run_is_deleted_says_that_this_one_is_gone() -> None:
+    async with opened(reader) as world:
+        first = await world.engine.start(reader, "w", 3, [])
+        for text in "abc":
+            await first.signal(word, text)
+        await first.result()
+        await world.engine.delete("w", 3)
+
+        for call in (first.result, lambda: first.signal(word, "d"), lambda: first.query(heard)):
+            with pytest.raises(RunNotFound, match="run w/3 is gone") as raised:
+                await call()
+            assert raised.value.gone == 3
+        assert (await first.describe()).status is RunStatus.CONTINUED
