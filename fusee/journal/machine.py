@@ -29,6 +29,7 @@ from fusee.journal.texts import (
     mismatch_at_cancel,
     mismatch_at_rest,
 )
+from fusee.record.attributes import size_bytes_of
 from fusee.record.group import DESCRIBES
 from fusee.record.kinds import AnyRecord, Completed, Described, Drawn, OpKind, Scheduled
 
@@ -144,10 +145,16 @@ class Machine:
         if history is not None and not self._matches(position, OpKind.SEARCH, ""):
             return False
         if history is None or position > history.position_last:
-            if not self._has_room(position, 0):
+            size_bytes = size_bytes_of(changes)
+            if not self._has_room(position, size_bytes):
                 return False
             self.out.append(Described(position, self.now_us, changes))
             self.marks = DESCRIBES
+        else:
+            recorded = history.scheduled[position]
+            assert isinstance(recorded, Described), "it has matched"
+            size_bytes = size_bytes_of(recorded.changes)  # Not what the code of today gives (J-2).
+        self.size_bytes += size_bytes
         self.position = position
         return True
 

@@ -67,3 +67,19 @@ def attributes_text(attributes: Attributes) -> str:
 def read_attributes(text: str) -> Attributes:
     """Return the attributes of a text."""
     return _decode(text) if text else {}
+
+
+def size_bytes_of(changes: Changes) -> int:
+    """Return what changes count for in the size of a journal.
+
+    Not by an encoder, which may change: a replay has to find the same for ever (J-7).
+    """
+    size_bytes = 0
+    for name, attribute in changes.items():
+        value = None if attribute is None else attribute.value
+        size_bytes += len(name.encode())
+        if isinstance(value, tuple):
+            size_bytes += sum(len(text.encode()) + 1 for text in value)
+        else:
+            size_bytes += len(value.encode()) if isinstance(value, str) else 8
+    return size_bytes

@@ -16,6 +16,7 @@ from fusee.base.limits import (
 from fusee.journal.history import DamagedJournal, History, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import Called, RunFacts
+from fusee.record.attributes import Attribute, AttributeKind
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
@@ -208,3 +209,16 @@ def test_consumed_signals_are_not_unread_and_the_last_failed_attempt_counts() ->
     )
     assert [s.number for s in past.unread()] == [2]
     assert past.attempts[2].attempt == 2
+
+
+def test_search_attributes_count_for_the_size_and_in_a_replay_as_they_were_recorded() -> None:
+    text, texts = Attribute(AttributeKind.TEXT, "é" * 50), Attribute(AttributeKind.LIST, ("a", ""))
+    first = live()
+    assert first.describe({"A": text, "B": texts, "C": None})
+    again = Machine(FACTS, history(*first.out), 1_000)
+    assert again.describe({"A": None})
+    assert first.size_bytes == again.size_bytes == 101 + 4 + 9
+
+    first.size_bytes = JOURNAL_BYTES_MAX - 100
+    assert not first.describe({"A": text})
+    assert "256 MiB" in str(first.mismatch)
