@@ -59,6 +59,14 @@ def go_on(core: Core, run: Run, started: Started) -> None:
     core.queue(fresh)
 
 
+def withheld_text(run: Run, name: str, site: str) -> str:
+    """Say why a wait gets no signal: code that never returns its continuation would not know."""
+    return (
+        f"{run.key} has called ctx.continue_as_new(...) at {site} and has not ended yet:"
+        f" signal '{name}', which it waits for, and all others are left to the next run"
+    )
+
+
 def inherit(core: Core, run: Run, received: Container[int]) -> bool:
     """Record some of the signals that are still missing; return whether there were any."""
     missing = missing_signals(core.table, run, received)

@@ -84,6 +84,8 @@ class Program(Protocol):
 
     machine: Machine
     ending: Ending | None
+    continued_at: str | None
+    """Where the code has called `continue_as_new`, None as long as it has not."""
     pending: dict[int, Any]
     """Operations without an outcome, by position: `PendingOp` each."""
     called: list[Any]

@@ -84,7 +84,16 @@ def _beginning(group: bytes | memoryview) -> tuple[Started, Continues | None]:
 class Signals:
     """Signals of one run: what arrived, what is unread by name, who waits for which."""
 
-    __slots__ = ("count", "ids", "received", "unfit", "unread", "unread_bytes", "waiting")
+    __slots__ = (
+        "count",
+        "ids",
+        "received",
+        "unfit",
+        "unread",
+        "unread_bytes",
+        "waiting",
+        "withheld",
+    )
 
     def __init__(self) -> None:
         self.count = 0
@@ -95,6 +104,8 @@ class Signals:
         """Unread too, but not what the code waits for: tried again when the run comes back."""
         self.unread_bytes = 0
         self.waiting: dict[str, deque[Wait]] = {}
+        self.withheld = False
+        """Whether the log has told that a wait is not given its signal (CN-6)."""
 
     def add(self, record: SignalReceived, *, unread: bool = True) -> None:
         """A signal was recorded."""

@@ -212,6 +212,12 @@ def _signal_arrival(core: Core, run: Run, program: Program) -> Arrival | None:
         if not found:
             return None
         number, name, waiter = min(found, key=lambda item: item[0])
+        if program.continued_at is not None:
+            if not signals.withheld:
+                signals.withheld = True
+                text = continuing.withheld_text(run, name, program.continued_at)
+                core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+            return None  # The arguments of the next run are fixed: it is that one's (CN-6).
         try:
             value = waiter.read_signal(signals.unread[name][0].payload)
             break

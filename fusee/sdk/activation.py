@@ -22,13 +22,13 @@ from fusee.loop.host import GONE
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import encode_failure
 from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
+from fusee.sdk import continuation
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.continuation import BeginNext, Continuation, check_nothing_pending, ending_of
 from fusee.sdk.draws import Draws
 from fusee.sdk.forgotten import note_begun
 from fusee.sdk.main_task import error_of, is_over, rest_of
 from fusee.sdk.messages import Signal
-from fusee.sdk.op import Op, StepOp, TimerOp
+from fusee.sdk.op import Op, StepOp, TimerOp, WaitOp
 from fusee.sdk.queries import Queries
 from fusee.sdk.runlog import RunLog
 from fusee.sdk.search import Described
@@ -60,7 +60,7 @@ class Activation:
         attributes: Attributes,
         *,
         stage: Stage,
-        begin_next: BeginNext,
+        begin_next: continuation.BeginNext,
         entropy: Callable[[int], bytes],
         now_us: Callable[[], int],
     ) -> None:
@@ -78,8 +78,8 @@ class Activation:
         self.search = Described(self, attributes)
         self._begin_next = partial(begin_next, self.search)
         self._stage = stage
-        self._continued_at: str | None = None
-        """Where the code has called `continue_as_new`, None as long as it has not."""
+        self.continued_at: str | None = None
+        self._unseen: dict[int, str] = {}
         self.draws = Draws(self, entropy, now_us)
         self.pending: dict[int, AnyOp] = {}
         """Operations without an outcome, by position."""
@@ -122,11 +122,7 @@ class Activation:
             op.set_result(value)
         elif not self._arrive(op, arrival):
             return
-        self.loop.turn()
-        if self._main.done() and self.ending is None:
-            self._end(self._main)
-        if self.loop.errors:
-            self.run_log.unheard(self.loop.take_errors())
+        self._turn()
 
     def _arrive(self, op: AnyOp, arrival: Arrival) -> bool:
         """Settle an operation from its record; False when the record does not fit the code."""
@@ -144,6 +140,9 @@ class Activation:
         self.loop.turn()
         if self._main.done() and self.ending is None:
             self._end(self._main)
+        if self.continued_at is not None and self.ending is None:
+            pending = self.pending.values()
+            self.ending = continuation.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
             self.run_log.unheard(self.loop.take_errors())
 
@@ -167,8 +166,8 @@ class Activation:
         self.ending = Ending(Status.FAILED, encode_failure(error), called, hold)
 
     def _returned(self, value: Any) -> Ending:
-        if self._continued_at is not None:
-            return ending_of(value, self._continued_at, self.pending.values(), self._begin_next)
+        if (site := self.continued_at) is not None:
+            return continuation.ending_of(value, site, self.pending.values(), self._begin_next)
         payload = self._workflow.signature.result_codec.encode(value)
         return Ending(Status.COMPLETED, payload, Called("returned", ""))
 
@@ -289,7 +288,9 @@ class Activation:
         due_us = 0 if timeout_us is None else self.machine.until_us(timeout_us)
         position = self._schedule(OpKind.WAIT, signal.name, b"", due_us)
         due_us = self.machine.recorded_due_us(position) or due_us
-        op: Op[Any] = Op(self, OpKind.WAIT, position, signal.name, signal.codec, due_us, default)
+        op: WaitOp[Any]
+        op = WaitOp(self, OpKind.WAIT, position, signal.name, signal.codec, due_us, default)
+        op.unseen = self._unseen
         self._expect(op)
         return op
 
@@ -316,12 +317,13 @@ class Activation:
 
     def call_continue(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
-    ) -> Continuation:
+    ) -> continuation.Continuation:
         """Return what the code has to return for the run to continue as a new one."""
         self._check_may_call("continue_as_new")
-        check_nothing_pending(self.pending.values())
-        site = self._continued_at = self.machine.locate()
-        return Continuation(args, kwargs, version, site, self.run_log.error)
+        continuation.check_nothing_pending(self.pending.values())
+        site = self.continued_at = self.machine.locate()
+        continuation.tell_unseen(self._unseen, site, self.run_log.error)
+        return continuation.Continuation(args, kwargs, version, site, self.run_log.error)
 
     # ------------------------------------------------------------ inside
 

@@ -218,6 +218,8 @@ class Context:
         read. Whoever waits for the result waits for the last run's. `version` is that of another
         registered version of this workflow.
 
+        From this call on no wait of this run is given a signal, also not in a `finally`.
+
         It must be returned: else an error is logged, and the run fails. Raises `PendingAtContinue`
         while steps are under way that are not read-only.
         """

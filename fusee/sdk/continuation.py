@@ -3,11 +3,13 @@
 Nothing is raised, so no `except` of the code can eat it. What can go wrong instead is that the
 code forgets to return it, and that is told twice: by an error in the log as soon as the value is
 dropped, and by the end of the run, which fails if it ends with anything else.
+
+The call fixes what the next run knows, so from then on no wait is given a signal (CN-6).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import CodeError, PendingAtContinue
@@ -17,6 +19,7 @@ from fusee.record.kinds import OpKind, Status
 from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
+    from fusee.journal.machine import Machine
     from fusee.record.kinds import Started
     from fusee.sdk.search import Described
 
@@ -75,6 +78,33 @@ def check_nothing_pending(pending: Iterable[Any]) -> None:
             f" {', '.join(names)}; await them first, cancelled ones by `await op.outcome()`",
             [name.strip("'") for name in names],
         )
+
+
+def tell_unseen(unseen: dict[int, str], site: str, say: Callable[[str], None]) -> None:
+    """Say which waits have signals that the code has never looked at (CN-8)."""
+    if unseen:
+        names = ", ".join(f"'{name}'" for name in dict.fromkeys(unseen.values()))
+        say(
+            f"ctx.continue_as_new(...) at {site} leaves signals behind that waits were given and"
+            f" nobody has looked at: {names}; take the result of a ctx.wait_for(...) that is done"
+            " into the arguments"
+        )
+        unseen.clear()
+
+
+def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Ending | None:
+    """Return the hold of code that only a signal could move, though it gets none (CN-7)."""
+    if machine.history is not None and machine.history.deliveries:
+        return None  # It did go on.
+    if not pending or any(op.kind is not OpKind.WAIT or op.due_us for op in pending):
+        return None
+    names = ", ".join(dict.fromkeys(f"'{op.name}'" for op in pending))
+    what = (
+        f"only for signals ({names}), but they are left to the next run since it has called"
+        f" ctx.continue_as_new(...) at {site}\n  hint: write `return ctx.continue_as_new(...)`;"
+        " wait for signals before it, and cancel the tasks that read them if you wait for their end"
+    )
+    return Ending(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
 def ending_of(

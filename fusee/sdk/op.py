@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from asyncio import Future
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import Context as VarContext
 from contextvars import copy_context
@@ -155,6 +155,35 @@ class Op(WorkflowFuture[T]):
         if failed:
             return True, decode_failure(arrival.payload)
         return False, None if self.codec is None else self.codec.decode(arrival.payload)
+
+
+class WaitOp(Op[T]):
+    """A wait for a signal. It is in `unseen` while it has one that nobody has looked at (CN-8)."""
+
+    __slots__ = ("unseen",)
+
+    unseen: dict[int, str]
+
+    def arrive(self, arrival: Arrival) -> None:
+        """The wait is over."""
+        is_awaited = bool(cast("Any", self)._callbacks)
+        super().arrive(arrival)
+        if arrival.outcome is Outcome.SIGNAL and not is_awaited:
+            self.unseen[self.position] = self.name
+
+    def done(self) -> bool:
+        """Whether the wait is over: of a signal without a value there is no more to see."""
+        self.unseen.pop(self.position, None)
+        return super().done()
+
+    def result(self) -> T:
+        """Return what the signal has brought."""
+        self.unseen.pop(self.position, None)
+        return super().result()
+
+    def __await__(self) -> Generator[Any, None, T]:
+        self.unseen.pop(self.position, None)
+        return super().__await__()
 
 
 class StepOp(Op[T]):

@@ -72,7 +72,13 @@ def _can_wake(run: Run, op: PendingOp) -> bool:
         return op.position in run.in_flight or op.position in run.timers
     if op.kind is OpKind.WAIT:
         assert run.signals is not None
-        if run.signals.unread.get(op.name):
+        assert run.program is not None
+        if run.program.continued_at is not None:
+            # It gets no signal (CN-6): its run needs something else, or is held (CN-7).
+            if not op.due_us:
+                others = run.program.pending.values()
+                return any(other.kind is not OpKind.WAIT or other.due_us for other in others)
+        elif run.signals.unread.get(op.name):
             return False  # It is there, and nobody hands it over.
         if op not in run.signals.waiting.get(op.name, ()):
             return False  # A signal would not find it, though its timeout might.
