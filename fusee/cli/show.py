@@ -38,10 +38,17 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None) -> None:
             for p in info.pending
         ]
         print_table(PENDING_HEADER, rows, _INDENT)
+    operations = _of(info.journal_operations, info.journal_operations_max)
+    size = _of(info.journal_bytes, info.journal_bytes_max)
+    click.echo(f"journal: {operations} operations, {size} bytes")
     unread = ", ".join(f"{visible(n)} ×{count}" for n, count in info.unread_signals.items())
     key = f"{visible(info.id)}/{info.ordinal}/<pos>"
     code = f"      code: {visible(info.code)}" if info.code else ""
     click.echo(f"unread signals: {unread or 'none'}      keys: {key}{code}")
+
+
+def _of(count: int, most: int | None) -> str:
+    return f"{count:,}" if most is None else f"{count:,} of {most:,}"
 
 
 def journal_cells(entry: JournalEntry) -> tuple[str, ...]:

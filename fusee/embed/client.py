@@ -278,7 +278,10 @@ class Client:
 
     async def describe(self, workflow_id: str, ordinal: int | None) -> views.RunInfo:
         """Describe a run; what it says is durable."""
-        return await self._view(workflow_id, ordinal, views.describe)
+        return await self._view(workflow_id, ordinal, self._info)
+
+    def _info(self, found: Run | Finished) -> views.RunInfo:
+        return views.describe(found, self.core.journal_limits)
 
     async def newest(self, workflow_id: str) -> int:
         """Return the ordinal of the newest run of an ID; it is durable."""
@@ -291,8 +294,7 @@ class Client:
     async def _view(
         self, workflow_id: str, ordinal: int | None, look: Callable[[Run | Finished], T]
     ) -> T:
-        found = await self._find(workflow_id, ordinal)
-        seen = look(found)
+        seen = look(found := await self._find(workflow_id, ordinal))
         await self.committed(_ticket_of(found))
         await self._confirmed()
         return seen
@@ -301,9 +303,7 @@ class Client:
         self, workflow_id: str, ordinal: int | None
     ) -> tuple[views.RunInfo, list[views.JournalEntry]]:
         """Return the description and the operations of a run, both of one moment."""
-        return await self._view(
-            workflow_id, ordinal, lambda found: (views.describe(found), views.journal(found))
-        )
+        return await self._view(workflow_id, ordinal, lambda r: (self._info(r), views.journal(r)))
 
     async def runs(self, wanted: Wanted) -> Found:
         """Return one page of a list; what it says is durable. Raises `BadQuery`."""

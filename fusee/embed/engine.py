@@ -27,7 +27,11 @@ from fusee.base.limits import (
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
+    JOURNAL_BYTES_MAX,
+    JOURNAL_BYTES_MAX_MIN,
     MEMORY_BYTES,
+    OPERATIONS_MAX,
+    OPERATIONS_MAX_MIN,
     SYNC_THREADS_MAX,
 )
 from fusee.base.names import check_id
@@ -39,6 +43,7 @@ from fusee.embed.options import StartOptions
 from fusee.embed.programs import Registry
 from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
+from fusee.journal.machine import JournalLimits
 from fusee.record.kinds import Started
 from fusee.sdk.retry import Duration
 from fusee.sdk.workflow import Workflow
@@ -104,6 +109,8 @@ class Engine(EngineCalls):
         sync_threads: int = SYNC_THREADS_MAX,
         async_steps: int = ASYNC_STEPS_MAX,
         memory_bytes: int = MEMORY_BYTES,
+        journal_operations: int = OPERATIONS_MAX,
+        journal_bytes: int = JOURNAL_BYTES_MAX,
         on_stop: Literal["raise", "exit"] = "raise",
         blocked_after: Duration | None = BLOCKED_AFTER_S,
         cluster: Cluster | None = None,
@@ -116,22 +123,20 @@ class Engine(EngineCalls):
         answers calls, however long. Else calls wait, 30 s at most: `NotInitialised`, `NoQuorum`.
         health: where probes are answered by HTTP, "host:port", from before the log is read until
         the engine is closed. True is 127.0.0.1:7003. See also `Engine.health`.
-
-        drain: how long closing waits for running step functions, default 10 s. sync_threads,
-        async_steps: how many of them run at a time, default 32 and 1,000. memory_bytes: what runs
-        may take, estimated, default 512 MiB; above it some that wait leave memory, and come back by
-        replay. on_stop: "exit" ends the process with code 70
-        when a write fails; "raise" leaves that to the application. blocked_after: how long code may
-        keep the event loop before a warning shows its stack, default 2 s; None warns never.
-
-        Argument errors are raised here; entering raises `DirectoryLocked`,
-        `DirectoryRefused` and `AcknowledgedDataLost`, and OSError where an address is taken.
+        drain: how long closing waits for step functions, default 10 s. sync_threads, async_steps:
+        how many run at a time, default 32 and 1,000. memory_bytes: what runs may take, estimated,
+        default 512 MiB; above it some that wait leave, and come back by replay. journal_operations,
+        journal_bytes: beyond them a run is held, default 100,000 and 256 MiB. on_stop: "exit" ends
+        the process with code 70 when a write fails. blocked_after: how long code may keep the event
+        loop before a warning shows its stack, default 2 s; None warns never.
+        Argument errors are raised here; entering raises `DirectoryLocked`, `DirectoryRefused` and
+        `AcknowledgedDataLost`, and OSError where an address is taken.
         """
         _check_python()
-        _check_counts(sync_threads=sync_threads, async_steps=async_steps, memory_bytes=memory_bytes)
+        _check_counts(sync_threads=sync_threads, async_steps=async_steps)
         _check_choice("on_stop", on_stop, "raise", "exit")
         _check_choice("wait", wait, "listening", "ready")
-        around, opening = Surroundings(memory_bytes=memory_bytes), Opening()
+        around, opening = _surroundings(memory_bytes, journal_operations, journal_bytes), Opening()
         return Engine(
             _assemble(os.fspath(path), cluster, around, opening),
             Registry(workflows),
@@ -343,6 +348,18 @@ def _check_counts(**counts: int) -> None:
     for name, value in counts.items():
         if type(value) is not int or value < 1:
             raise ValueError(f"{name}={value!r}: a whole number of at least 1")
+
+
+def _surroundings(memory_bytes: int, operations: int, size_bytes: int) -> Surroundings:
+    _check_counts(memory_bytes=memory_bytes)
+    for name, value, least in (
+        ("journal_operations", operations, OPERATIONS_MAX_MIN),
+        ("journal_bytes", size_bytes, JOURNAL_BYTES_MAX_MIN),
+    ):
+        if type(value) is not int or value < least:
+            raise ValueError(f"{name}={value!r}: a whole number of at least {least:,}")
+    limits = JournalLimits(operations, size_bytes)
+    return Surroundings(memory_bytes=memory_bytes, journal_limits=limits)
 
 
 def _check_choice(name: str, value: str, first: str, second: str) -> None:

@@ -162,6 +162,7 @@ class Life:
             ),
             say=emit,
             wake=self._wake,
+            journal_limits=self.surroundings.journal_limits,
         )
         self.runner.bind(self.core)
         membership = assembly.membership

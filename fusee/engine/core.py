@@ -26,6 +26,7 @@ from fusee.engine.steps import clear_inbox, keep_arrived, start
 from fusee.engine.table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.watch import TurnWatch
+from fusee.journal.machine import USUAL_LIMITS
 from fusee.journal.texts import woken_from_outside
 from fusee.record.group import encode_records, with_marks
 
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from fusee.engine.commitlog import CommitLog
     from fusee.engine.program import PendingOp, Program, Steps
     from fusee.engine.waking import Waking
-    from fusee.journal.machine import Machine
+    from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
 
 
@@ -66,6 +67,7 @@ class Core:
         "gate",
         "held_told",
         "held_until_us",
+        "journal_limits",
         "load_program",
         "log",
         "on_unheard",
@@ -95,7 +97,9 @@ class Core:
         load_program: Callable[[Run, Machine], Program | Held],
         wake: Callable[[], None],
         say: Callable[[list[tuple[int, str]]], None] = _say_nothing,
+        journal_limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
+        self.journal_limits = journal_limits
         self.log = log
         self.steps = steps
         self.load_program = load_program

@@ -120,7 +120,7 @@ def _load(core: Core, run: Run) -> None:
         if not history.position_last and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
     run.signals = signals
-    machine = Machine(facts, history, started.at_us)
+    machine = Machine(facts, history, started.at_us, core.journal_limits)
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Held):
         core.hold(run, loaded)

@@ -16,7 +16,7 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.limits import TREE_RUNS_MAX
 from fusee.engine.run import Finished, Run, records_of
-from fusee.journal.history import build_history
+from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.texts import operation_text
 from fusee.record.attributes import Attributes
 from fusee.record.failure import describe_failure
@@ -41,6 +41,7 @@ from fusee.record.kinds import (
 
 if TYPE_CHECKING:
     from fusee.journal.history import History
+    from fusee.journal.machine import JournalLimits
 
 
 class RunStatus(StrEnum):
@@ -94,6 +95,12 @@ class RunInfo(msgspec.Struct, frozen=True):
     """The run of this ID that this one continues."""
     signalled: list[str] = []
     """The IDs to which its code has sent signals, each once; the first 200."""
+    journal_operations: int = 0
+    journal_bytes: int = 0
+    """Of inputs and outcomes, as they count against the limit."""
+    journal_operations_max: int | None = None
+    journal_bytes_max: int | None = None
+    """The limits of the engine that answers; None where the files are read without one."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -149,7 +156,7 @@ def row(run: Run | Finished) -> RunRow:
     )
 
 
-def describe(run: Run | Finished) -> RunInfo:
+def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInfo:
     """Return everything that describes one run."""
     history = build_history(records_of(run))
     started = history.started
@@ -178,6 +185,10 @@ def describe(run: Run | Finished) -> RunInfo:
         continued_as=run.ordinal + 1 if run.closed_status is Status.CONTINUED else None,
         continues=None if run.continues is None else run.ordinal - 1,
         signalled=_signalled(history),
+        journal_operations=history.position_last,
+        journal_bytes=size_bytes_in(history),
+        journal_operations_max=None if limits is None else limits.operations,
+        journal_bytes_max=None if limits is None else limits.size_bytes,
     )
 
 

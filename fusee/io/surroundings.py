@@ -19,6 +19,7 @@ from fusee.base.limits import MEMORY_BYTES, TURNS_PER_ITERATION_MAX
 from fusee.io.clock import SystemClock
 from fusee.io.giving_way import GivingWay
 from fusee.io.threads import StepThreads
+from fusee.journal.machine import USUAL_LIMITS, JournalLimits
 
 if TYPE_CHECKING:
     from contextvars import Context
@@ -144,6 +145,8 @@ class Surroundings:
     """Code that has waited for so long leaves memory, at the latest after twice as long."""
     memory_bytes: int = MEMORY_BYTES
     """What the runs in memory may take; above it those leave that have waited longest."""
+    journal_limits: JournalLimits = USUAL_LIMITS
+    """A run that would pass them is held."""
     turns_max: int = TURNS_PER_ITERATION_MAX
     """So many turns, and timers, before the application's own tasks have their turn."""
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")

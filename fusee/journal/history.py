@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.record.attributes import size_bytes_of
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
@@ -113,3 +114,17 @@ def _add_completed(history: History, record: Completed) -> None:
         history.deliveries.append(record)
     else:
         history.undelivered[record.position] = record
+
+
+def size_bytes_in(history: History) -> int:
+    """Return what counts against the limit of a journal: `Machine.size_bytes` after its replay."""
+    size_bytes = 0
+    for record in history.scheduled.values():
+        if isinstance(record, Scheduled):
+            size_bytes += len(record.input)
+        elif isinstance(record, Described):
+            size_bytes += size_bytes_of(record.changes)
+    for done in history.deliveries:
+        seen = history.signals[done.number] if done.outcome == Outcome.SIGNAL else done
+        size_bytes += len(seen.payload)
+    return size_bytes

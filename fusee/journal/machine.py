@@ -12,7 +12,7 @@ the code looks at `mismatch` after every turn and unwinds the run.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, DecodeError
@@ -39,10 +39,24 @@ if TYPE_CHECKING:
     from fusee.record.attributes import Changes
 
 
+class JournalLimits(NamedTuple):
+    """The most that a journal takes. Only new operations are held against it, so processes may
+    differ in it; what the code can see, `has_enough`, is the same in all of them (J-7).
+    """
+
+    operations: int = OPERATIONS_MAX
+    size_bytes: int = JOURNAL_BYTES_MAX
+
+
+USUAL_LIMITS = JournalLimits()
+
+
 class Machine:
     """The journal side of one loaded run. `now_us` is the recorded time of the current turn."""
 
     __slots__ = (
+        "_bytes_max",
+        "_operations_max",
         "facts",
         "history",
         "locate",
@@ -54,7 +68,14 @@ class Machine:
         "size_bytes",
     )
 
-    def __init__(self, facts: RunFacts, history: History | None, now_us: int) -> None:
+    def __init__(
+        self,
+        facts: RunFacts,
+        history: History | None,
+        now_us: int,
+        limits: JournalLimits = USUAL_LIMITS,
+    ) -> None:
+        self._operations_max, self._bytes_max = limits
         self.facts = facts
         self.history = history
         self.now_us = now_us
@@ -107,10 +128,10 @@ class Machine:
 
     def _has_room(self, position: int, more_bytes: int) -> bool:
         """Whether the journal takes one more operation; else the run is held."""
-        if position > OPERATIONS_MAX:
-            what = f"{OPERATIONS_MAX:,} operations"
-        elif self.size_bytes + more_bytes > JOURNAL_BYTES_MAX:
-            what = f"{JOURNAL_BYTES_MAX // MIB} MiB of inputs and outcomes"
+        if position > self._operations_max:
+            what = f"{self._operations_max:,} operations"
+        elif self.size_bytes + more_bytes > self._bytes_max:
+            what = f"{self._bytes_max // MIB} MiB of inputs and outcomes"
         else:
             return True
         run = f"{self.facts.workflow_id}/{self.facts.ordinal}"
@@ -118,7 +139,8 @@ class Machine:
             f"run {run} has {what}, the most a journal takes\n"
             "  held: the run cannot go on; what it did is recorded\n"
             "  hint: `if ctx.should_continue_as_new: return ctx.continue_as_new(...)` in its loop "
-            "keeps the next ones short"
+            "keeps the next ones short; this one goes on with more `journal_operations=` or "
+            "`journal_bytes=` in Engine.open"
         )
         return False
 

@@ -105,7 +105,8 @@ def test_a_journal_shows_operations_outcomes_and_attempts(fusee, shop_dir):
     declined = r"2  \(1: tests.support.dev_shop:Declined: the card is asleep\)"
     assert re.match(rf' 2 +step +charge +.*"ch_3.90".* {declined}$', lines[4])
     assert lines[5].split()[:5] == ["3", "wait", "for", "signal", "review"]
-    assert lines[6] == "unread signals: none      keys: order-1/1/<pos>"
+    assert re.fullmatch(r"journal: 3 operations, \d+ bytes", lines[6])
+    assert lines[7] == "unread signals: none      keys: order-1/1/<pos>"
 
 
 def test_without_a_journal_it_shows_what_the_run_waits_for(fusee, shop_dir):

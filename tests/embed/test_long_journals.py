@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from fusee import Context, workflow
-from fusee.base.limits import JOURNAL_BYTES_ENOUGH, KIB, OPERATIONS_ENOUGH, OPERATIONS_MAX
+from fusee import Context, Engine, Query, Signal, workflow
+from fusee.base.errors import RunHeld
+from fusee.base.limits import JOURNAL_BYTES_ENOUGH, KIB, MIB, OPERATIONS_ENOUGH, OPERATIONS_MAX
 from fusee.testing import Simulator
 from tests.support.aio import in_loop
 from tests.support.worlds import opened
@@ -86,3 +87,45 @@ def test_a_run_with_a_long_journal_stays_for_a_short_wait_and_leaves_for_a_long_
         assert len(loads) == 2
 
     Simulator([polls], seed=1).run(scenario)
+
+
+go: Signal[str] = Signal[str]("go")
+told_at: Query[None, int] = Query[None, int]("told_at")
+
+
+@workflow
+async def draws_a_lot(ctx: Context) -> str:
+    enough_at = 0
+    ctx.on_query(told_at)(lambda: enough_at)
+    for _ in range(20_001):
+        ctx.random()
+        if not enough_at and ctx.should_continue_as_new:
+            enough_at = ctx.journal_size()
+    return await ctx.wait_for(go)
+
+
+@in_loop
+async def test_higher_limits_release_a_run_and_lower_ones_replay_it_all_the_same(tmp_path) -> None:
+    low = {"journal_operations": 20_000, "journal_bytes": 32 * MIB}
+    async with Engine.open(tmp_path, workflows=[draws_a_lot], **low) as engine:
+        run = await engine.start(draws_a_lot, "w")
+        with pytest.raises(RunHeld, match="20,000 operations(?s:.*)journal_operations="):
+            await run.query(told_at)
+    async with Engine.open(tmp_path, workflows=[draws_a_lot]) as engine:
+        assert await engine.get(draws_a_lot, "w").query(told_at) == OPERATIONS_ENOUGH
+    async with Engine.open(tmp_path, workflows=[draws_a_lot], **low) as engine:
+        run = engine.get(draws_a_lot, "w")
+        assert await run.query(told_at) == OPERATIONS_ENOUGH
+        await run.signal(go, "on")
+        assert await run.result() == "on"
+        info = await run.describe()
+
+    assert (info.journal_operations, info.journal_operations_max) == (20_002, 20_000)
+    assert (info.journal_bytes, info.journal_bytes_max) == (len('"on"'), 32 * MIB)
+
+
+@pytest.mark.parametrize("name", ["journal_operations", "journal_bytes"])
+@pytest.mark.parametrize("value", [OPERATIONS_ENOUGH, 1e9, True, None])
+def test_a_limit_that_could_hold_a_run_before_it_is_told_is_refused(name, value) -> None:
+    with pytest.raises(ValueError, match=f"{name}=.*a whole number of at least"):
+        Engine.open(":memory:", workflows=[], **{name: value})
