@@ -40,8 +40,9 @@ class Bulk(NamedTuple):
 
 
 def _query(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
-    if value is not None and not value.strip():  # In a script: a variable that is not set.
-        raise click.BadParameter('it is empty; for all runs write "run > 0"', ctx, param)
+    # In a script: a variable that is not set, perhaps before an ORDER BY.
+    if value is not None and parsed(value).where is None:
+        raise click.BadParameter('it has no condition; for all runs write "run > 0"', ctx, param)
     return value
 
 

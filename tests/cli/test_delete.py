@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 
@@ -73,7 +75,8 @@ def test_all_runs_of_a_query_that_have_ended_go_when_somebody_agrees(fusee, shop
 
 def test_a_query_may_say_in_which_order_they_go(fusee, shop_dir):
     with live(shop_dir):
-        done = fusee("runs", "delete", "--query", "ORDER BY started", "--yes", "--dir", shop_dir)
+        query = "run > 0 ORDER BY started"
+        done = fusee("runs", "delete", "--query", query, "--yes", "--dir", shop_dir)
 
     assert done.stdout == "deleted 2 runs\n"
 
@@ -83,8 +86,9 @@ def test_a_command_that_names_nothing_or_too_much_is_wrong_usage(fusee, shop_dir
         assert fusee("runs", "delete", *words, "--dir", shop_dir).exit_code == 2
 
 
-def test_a_query_from_a_variable_that_is_not_set_deletes_nothing(fusee, shop_dir):
+@pytest.mark.parametrize("query", [" ", " ORDER BY closed"])
+def test_a_query_from_a_variable_that_is_not_set_deletes_nothing(fusee, shop_dir, query):
     with live(shop_dir):
-        done = fusee("runs", "delete", "--query", " ", "--yes", "--dir", shop_dir)
+        done = fusee("runs", "delete", "--query", query, "--yes", "--dir", shop_dir)
 
     assert (done.exit_code, done.stdout) == (2, "")
