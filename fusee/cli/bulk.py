@@ -17,6 +17,7 @@ import msgspec
 from fusee.admin.messages import AskCount, Counted
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.finding import Listing, is_there, parsed
+from fusee.cli.options import SECONDS_MAX
 from fusee.cli.output import print_note
 from fusee.search.expressions import as_of, text_of
 
@@ -50,7 +51,11 @@ def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
     match = _RATE.fullmatch(value)
     if match is None or not float(match[1]):
         raise click.BadParameter(f"{value!r}: write it like 40/s or 10/m", ctx, param)
-    return _SECONDS[match[2]] / float(match[1])
+    pause_s = _SECONDS[match[2]] / float(match[1])
+    if pause_s > SECONDS_MAX:
+        text = f"{value!r} is less than one run in {SECONDS_MAX:,} seconds"
+        raise click.BadParameter(text, ctx, param)
+    return pause_s
 
 
 def bulk_options(which: str) -> Callable[[F], F]:

@@ -256,6 +256,7 @@ def test_a_signal_to_many_needs_an_owner_and_a_rate_that_is_one(fusee, shop_dir)
 
     assert fusee(*asked).exit_code == 4
     assert fusee(*asked, "--rate", "often").exit_code == 2
+    assert fusee(*asked, "--rate", "0.0000001/h").exit_code == 2
     assert fusee("runs", "signal", "order-1", "--dir", shop_dir).exit_code == 2
 
 
