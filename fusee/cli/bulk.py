@@ -8,13 +8,13 @@ from __future__ import annotations
 import re
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, Counted
+from fusee.admin.messages import AskCount, Counted, RefusalKind
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.finding import Listing, is_there, parsed
 from fusee.cli.options import SECONDS_MAX
@@ -30,6 +30,7 @@ T = TypeVar("T")
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|m|h)", re.ASCII)
 _SECONDS = {"s": 1, "m": 60, "h": 3600}
 _REFUSALS = (ExitCode.REFUSED, ExitCode.NOT_FOUND)
+_CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
 
 
 class Bulk(NamedTuple):
@@ -93,8 +94,15 @@ def for_each(
     what: str,
     act: Callable[[RunKey], object],
     how_to_go_on: str = "",
+    *,
+    follows_chains: bool = False,
 ) -> int:
-    """Do something to all runs of a query, in its order; return to how many. Fails as `each`."""
+    """Do something to all runs of a query, in its order; return to how many. Fails as `each`.
+
+    `follows_chains`: the query is of running runs, and `act` reaches the newest run of a chain by
+    any of its runs (CN-4). An ID has one running run at most, so that one is looked at again, and
+    `act` is given the listed one: if the two are not of one chain, the engine refuses.
+    """
 
     def nobody() -> Counted:
         text = f"no process has {target.directory} open: start your application"
@@ -107,15 +115,18 @@ def for_each(
     if not bulk.is_agreed and not sys.stdin.isatty():
         raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
     # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
-    runs, still_matches = _chosen(target, bulk.query)
+    runs, still_matches = _chosen(target, bulk.query, follows_chains)
     if runs and not bulk.is_agreed:
         still_matches(runs[0])  # That adds two conditions: if they are too many, nobody is asked.
         click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
-    return each(named, act, bulk.pause_s, how_to_go_on, still_matches)
+    outdated = _CHAIN_ENDED if follows_chains else ()
+    return each(named, act, bulk.pause_s, how_to_go_on, still_matches, outdated)
 
 
-def _chosen(target: Target, query: str) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
+def _chosen(
+    target: Target, query: str, follows_chains: bool
+) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
     """Return the runs of a query, and what says whether one of them still matches."""
     # Else runs would grow too old for `started > now - 1h` while they wait for their turn.
     search = as_of(parsed(query), time.time_ns() // 1000)
@@ -124,7 +135,15 @@ def _chosen(target: Target, query: str) -> tuple[list[RunKey], Callable[[RunKey]
     for row in Listing(target, text_of(search)).rows(None):
         runs.append((row.id, row.ordinal))
         keys |= {name: int(value.kind) for name, value in row.attributes.items() if name in query}
-    return runs, lambda run: is_there(target, *run, search.where, keys)
+    if follows_chains:
+        runs = newest_of_each(runs)
+    return runs, lambda run: is_there(target, *run, search.where, keys, or_later=follows_chains)
+
+
+def newest_of_each(runs: list[RunKey]) -> list[RunKey]:
+    """Return one run of each ID: who continues between two pages of a list may be on both."""
+    newest = dict(sorted(runs))
+    return [run for run in runs if newest[run[0]] == run[1]]
 
 
 def each(
@@ -133,15 +152,15 @@ def each(
     pause_s: float = 0.0,
     how_to_go_on: str = "",
     still_matches: Callable[[T], bool] = lambda _: True,
+    outdated: Container[str] = (),
 ) -> int:
     """Do something to runs, which come with their names; return to how many.
 
     Those that refuse it are named, and then the command fails. One that is cut off says after how
-    many runs, and how to go on.
+    many runs, and how to go on. A refusal of a kind in `outdated` means: it no longer matches.
     """
     done = refused = skipped = 0
-    where = ""
-    due_s = time.monotonic()
+    where, due_s = "", time.monotonic()
     try:
         for name, run in runs:
             where = f", at {name}"
@@ -154,10 +173,13 @@ def each(
                 else:
                     skipped += 1
             except CommandFailed as failure:
-                if failure.exit_code not in _REFUSALS:
+                if failure.kind in outdated:
+                    skipped += 1
+                elif failure.exit_code in _REFUSALS:
+                    refused += 1
+                    print_note(f"{name}: {failure.message}")
+                else:
                     raise
-                refused += 1
-                print_note(f"{name}: {failure.message}")
             where = ""
     except KeyboardInterrupt:
         print_note(f"cut off after {done} runs{how_to_go_on}")
@@ -172,6 +194,5 @@ def each(
         if skipped:
             print_note(f"skipped {skipped} runs that no longer match")
     if refused:
-        text = f"{done} runs done, {refused} refused{how_to_go_on}"
-        raise CommandFailed(ExitCode.FAILED, text)
+        raise CommandFailed(ExitCode.FAILED, f"{done} runs done, {refused} refused{how_to_go_on}")
     return done

@@ -39,10 +39,11 @@ class ExitCode(IntEnum):
 
 
 class CommandFailed(click.ClickException):
-    """Ends a command with a text on stderr and an exit code."""
+    """Ends a command with a text on stderr and an exit code. `kind` is that of a refusal."""
 
-    def __init__(self, code: ExitCode, message: str) -> None:
+    def __init__(self, code: ExitCode, message: str, kind: str = "") -> None:
         super().__init__(message)
+        self.kind = kind
         # click declares it for classes and reads it from instances.
         self.exit_code = int(code)  # type: ignore[misc]
 
@@ -87,7 +88,7 @@ def failure_of_refusal(refused: Refused, *, changes: bool) -> CommandFailed:
         code = ExitCode.REFUSED
     if code is ExitCode.UNKNOWN and not changes:
         code = ExitCode.UNAVAILABLE
-    return CommandFailed(code, refused.text)
+    return CommandFailed(code, refused.text, refused.kind)
 
 
 def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | None:

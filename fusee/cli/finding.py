@@ -98,11 +98,13 @@ def is_there(
     ordinal: int | None = None,
     where: Condition | None = None,
     keys: dict[str, int] | None = None,
+    *,
+    or_later: bool = False,
 ) -> bool:
-    """Return whether an ID has a run, or this one, that passes a condition."""
+    """Return whether an ID has a run, or this one (`or_later`), that passes a condition."""
     tests = [Compare(Field("id"), "=", workflow_id)]
     if ordinal is not None:
-        tests.append(Compare(Field("run"), "=", ordinal))
+        tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
     return any(Listing(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
 
 

@@ -147,6 +147,7 @@ def signal(
         f"send them signal {name!r}",
         lambda run: _send(target, SendSignal(run[0], name, payload, unique, run[1])),
         f"; to go on, repeat the command with --id {unique}, and no run gets the signal twice",
+        follows_chains=True,
     )
     if output == JSON:
         print_json({"signalled": done, "id": unique})

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import pytest
 
 from fusee import Context, SearchKey, workflow
-from fusee.cli.bulk import each
+from fusee.cli.bulk import each, newest_of_each
 from fusee.cli.exits import CommandFailed, ExitCode
 from tests.support.owners import live
 
@@ -21,6 +21,12 @@ async def sized(ctx: Context, number: int) -> int:
     ctx.set_search(size.set(number))
     await ctx.wait_for("go")
     return number
+
+
+@workflow
+async def entity(ctx: Context) -> str:
+    word = await ctx.wait_for("go")
+    return ctx.continue_as_new() if word == "again" else word
 
 
 def lines_of(result):
@@ -229,6 +235,34 @@ def test_a_run_that_no_longer_matches_is_skipped_and_counted(start_fusee, sizes)
 
     assert (command.returncode, command.stdout.read()) == (0, "signalled 2 runs (durable)\n")
     assert "skipped 1 runs that no longer match" in command.stderr.read()
+
+
+def test_a_signal_to_many_follows_a_chain_and_spares_a_later_run_of_the_id(start_fusee, tmp_path):
+    with live(tmp_path, [entity]) as owner:
+        goes_on, ends = owner.start(entity, "goes-on"), owner.start(entity, "ends")
+        asked = ("runs", "signal", "--query", "run > 0", "go", '"all"', "--dir", tmp_path)
+
+        with asking(start_fusee, *asked) as command:
+            owner.call(lambda: goes_on.signal("go", "again"))
+            while not owner.call(lambda: owner.engine.count("run = 2")).total:
+                pass
+            owner.call(lambda: ends.signal("go", "end"))
+            owner.call(ends.result)
+            later = owner.call(lambda: owner.engine.options(reuse="allow").start(entity, "ends"))
+
+        assert (command.returncode, command.stdout.read()) == (0, "signalled 1 runs (durable)\n")
+        assert "skipped 1 runs that no longer match" in command.stderr.read()
+        assert owner.call(goes_on.result) == "all"
+        owner.call(lambda: later.signal("go", "its own"))
+        assert owner.call(later.result) == "its own"
+
+
+def test_a_chain_that_was_listed_twice_is_taken_once():
+    assert newest_of_each([("b", 1), ("c", 1), ("a", 4), ("b", 2)]) == [
+        ("c", 1),
+        ("a", 4),
+        ("b", 2),
+    ]
 
 
 def test_each_run_is_looked_at_when_those_before_it_are_done(capsys):
