@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from pathlib import Path
 
 import click
@@ -10,6 +11,7 @@ import msgspec
 
 from fusee.admin.messages import AskRun, Shown
 from fusee.cli.exits import CommandFailed, ExitCode
+from fusee.cli.finding import is_there
 from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
     Seconds,
@@ -19,7 +21,7 @@ from fusee.cli.options import (
     run_option,
     timeout_option,
 )
-from fusee.cli.output import JSON, TSV, print_tsv, visible
+from fusee.cli.output import JSON, TSV, print_note, print_tsv, visible
 from fusee.cli.target import Target
 from fusee.engine.views import RunInfo, RunStatus
 
@@ -54,9 +56,7 @@ def watch(
     """
     target = Target(directory, timeout_s)
 
-    def look(name: str, number: int | None) -> RunInfo:
-        return target.ask(AskRun(name, number), Shown, lambda: _nobody(directory)).info
-
+    look = partial(_look, target)
     info = ask_of_run(target, workflow_id, ordinal, look)
     said = None
     while True:
@@ -78,6 +78,29 @@ def watch(
             return
         time.sleep(period_s)
         info = look(info.id, info.ordinal)  # A later run of the ID is another one.
+
+
+def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
+    """Return a run, or where that is gone the one that continues it.
+
+    A run names only its neighbours: behind a wider gap it may be of another chain.
+    """
+
+    def ask(number: int | None) -> RunInfo:
+        return target.ask(AskRun(name, number), Shown, lambda: _nobody(target.directory)).info
+
+    try:
+        return ask(ordinal)
+    except CommandFailed as gone:
+        if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
+            raise
+        if not is_there(target, name, ordinal + 1):
+            raise
+        behind = ask(ordinal + 1)
+        if behind.continues != ordinal:
+            raise
+        print_note(f"{visible(name)}/{ordinal} is gone; run {behind.ordinal} continues it")
+        return behind
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:

@@ -29,6 +29,11 @@ async def entity(ctx: Context) -> str:
     return ctx.continue_as_new() if word == "again" else word
 
 
+@workflow
+async def counts(ctx: Context, left: int) -> int:
+    return ctx.continue_as_new(left - 1) if left else 7
+
+
 def lines_of(result):
     assert result.exit_code == 0, result.output
     return result.stdout.splitlines()
@@ -129,16 +134,26 @@ def test_watching_a_run_ends_with_it_and_says_how(fusee, shop_dir):
 
 
 def test_watching_goes_on_with_the_run_that_continues_another(fusee, tmp_path):
-    @workflow
-    async def counts(ctx: Context, left: int) -> int:
-        return ctx.continue_as_new(left - 1) if left else 7
-
     with live(tmp_path, [counts]) as owner:
         run = owner.start(counts, "a", 2)
         owner.call(run.result)
         watched = fusee("runs", "watch", "a", "--run", "1", "--dir", tmp_path)
 
     assert lines_of(watched) == ["a/1  continued", "a/2  continued", "a/3  completed"]
+
+
+def test_watching_goes_past_a_deleted_run_of_a_chain_and_never_to_another_chain(fusee, tmp_path):
+    with live(tmp_path, [counts]) as owner:
+        owner.call(owner.start(counts, "a", 3).result)
+        owner.call(lambda: owner.engine.options(reuse="allow").run(counts, "a", 0))
+        fusee("runs", "delete", "a/2", "--dir", tmp_path)
+        past = fusee("runs", "watch", "a/1", "--dir", tmp_path)
+        fusee("runs", "delete", "a/4", "--dir", tmp_path)
+        without_end = fusee("runs", "watch", "a/1", "--dir", tmp_path)
+
+    assert lines_of(past) == ["a/1  continued", "a/3  continued", "a/4  completed"]
+    assert "a/2 is gone" in past.stderr
+    assert (without_end.exit_code, "a/5" in without_end.stdout) == (9, False)
 
 
 def test_a_run_is_watched_and_shown_by_the_name_that_is_printed(fusee, shop_dir):
