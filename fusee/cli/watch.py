@@ -23,7 +23,7 @@ from fusee.cli.options import (
 )
 from fusee.cli.output import JSON, TSV, print_note, print_tsv, visible
 from fusee.cli.target import Target
-from fusee.engine.views import RunInfo, RunStatus
+from fusee.engine.views import PendingOperation, RunInfo, RunStatus
 
 
 @click.command("watch")
@@ -105,10 +105,15 @@ def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
 
 def state_of(info: RunInfo) -> tuple[str, ...]:
     """Say where a run is, in one line."""
-    what = [f"{op.kind} '{op.name}' (position {op.position})" for op in info.pending]
+    what = [_pending_text(op) for op in info.pending]
     waits = f"waits for {', '.join(what)}" if what else ""
     held = f"held ({info.held})" if info.held else ""
     return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
+
+
+def _pending_text(op: PendingOperation) -> str:
+    attempt = f", attempt {op.attempt}" if op.attempt > 1 else ""
+    return f"{op.kind} '{op.name}' (position {op.position}{attempt})"
 
 
 def _nobody(directory: Path) -> Shown:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from fusee import Context, SearchKey, workflow
+from fusee import Context, Retry, SearchKey, workflow
 from fusee.cli.bulk import each, newest_of_each
 from fusee.cli.exits import CommandFailed, ExitCode
 from tests.support.owners import live
@@ -154,6 +154,24 @@ def test_watching_goes_past_a_deleted_run_of_a_chain_and_never_to_another_chain(
     assert lines_of(past) == ["a/1  continued", "a/3  continued", "a/4  completed"]
     assert "a/2 is gone" in past.stderr
     assert (without_end.exit_code, "a/5" in without_end.stdout) == (9, False)
+
+
+async def fails() -> None:
+    raise ValueError("not yet")
+
+
+def test_watching_says_which_attempt_a_step_is_at(start_fusee, tmp_path):
+    @workflow
+    async def retries(ctx: Context) -> None:
+        await ctx.options(retry=Retry(5, initial="1h")).step(fails)
+
+    with live(tmp_path, [retries]) as owner:
+        run = owner.start(retries, "a")
+        while [op.attempt for op in owner.call(run.describe).pending] != [2]:
+            pass
+        line = start_fusee("runs", "watch", "a", "--dir", tmp_path).stdout.readline()
+
+    assert line == "a/1  running  waits for step 'fails' (position 1, attempt 2)\n"
 
 
 def test_a_run_is_watched_and_shown_by_the_name_that_is_printed(fusee, shop_dir):
