@@ -40,5 +40,5 @@ def export(target: Path, runs_max: int, directory: Path, output: str) -> None:
         count = exported.closed + exported.open
         click.echo(
             f"{count:,} runs of {len(exported.workflows)} workflows ({exported.closed:,} closed,"
-            f" {exported.open:,} open) in {exported.directory}"
+            f" {exported.open:,} open) at commit {exported.commit_op:,} in {exported.directory}"
         )

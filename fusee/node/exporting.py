@@ -30,12 +30,16 @@ if TYPE_CHECKING:
 
 
 class Exported(msgspec.Struct, frozen=True):
-    """What a sample holds. `workflows`: how many runs of each, by name and version."""
+    """What a sample holds. `workflows`: how many runs of each, by name and version.
+
+    `commit_op`: the batch of the source's log as of which all of them are taken.
+    """
 
     directory: str
     workflows: dict[str, int]
     closed: int
     open: int
+    commit_op: int
 
 
 def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
@@ -45,18 +49,18 @@ def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
     `OfflineDirectory.ask` and `create_directory`.
     """
 
-    def copy(found: OfflineRuns) -> list[Seen]:
+    def copy(found: OfflineRuns) -> tuple[list[Seen], int]:
         chosen = choose(_standing_alone(found.table), runs_max)
         keys = {(run.workflow_id, run.ordinal) for run in chosen}
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
         copy_store(target, found.store, origin, superblock.shard_count, keys)
-        return chosen
+        return chosen, found.store.state.applied_op
 
-    chosen = OfflineDirectory(source).ask(copy)
+    chosen, commit_op = OfflineDirectory(source).ask(copy)
     workflows = Counter(f"{run.workflow}@{run.version}" for run in chosen)
     open_count = sum(run.is_open for run in chosen)
-    return Exported(str(target), dict(workflows), len(chosen) - open_count, open_count)
+    return Exported(str(target), dict(workflows), len(chosen) - open_count, open_count, commit_op)
 
 
 def _standing_alone(table: RunTable) -> Iterator[Run | Finished]:

@@ -143,3 +143,14 @@ def test_a_directory_that_is_there_is_not_written_to(fusee, tmp_path):
     asyncio.run(fill(tmp_path / "data"))
 
     assert fusee("export", tmp_path, "--dir", tmp_path / "data").exit_code == 5
+
+
+def test_a_sample_says_at_which_commit_it_was_taken(fusee, shop_dir, tmp_path):
+    head_op = json.loads(fusee("log", "inspect", shop_dir, "-o", "json").stdout)["head_op"]
+    (shop_dir / "runs.db").unlink()  # It is the log that counts.
+
+    shown = fusee("export", tmp_path / "one", "--dir", shop_dir)
+    document = fusee("export", tmp_path / "two", "--dir", shop_dir, "-o", "json")
+
+    assert f"open) at commit {head_op} in " in shown.stdout
+    assert json.loads(document.stdout)["commit_op"] == head_op
