@@ -10,7 +10,7 @@ import click
 from fusee.cli.exits import ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
-from fusee.node.inspecting import inspect_log
+from fusee.node.inspecting import LogUnreadable, inspect_log
 
 if TYPE_CHECKING:
     from fusee.node.inspecting import LogFacts
@@ -29,9 +29,19 @@ def inspect(context: click.Context, directory: Path, output: str) -> None:
     """Read the log of DIR to its end, check every batch, and say what is there.
 
     Takes no lock and changes nothing. Ends with 1 where the end is in doubt, a batch damaged,
-    or the run store of no use that has what came before.
+    or the run store of no use that has what came before; with 5 where acknowledged data is gone.
     """
-    facts = inspect_log(directory)
+    try:
+        facts = inspect_log(directory)
+    except LogUnreadable as error:
+        _print(error.facts, output)
+        raise error.reason from None
+    _print(facts, output)
+    if facts.damaged_ops or facts.store_problem or not facts.is_end_certain:
+        context.exit(ExitCode.FAILED)
+
+
+def _print(facts: LogFacts, output: str) -> None:
     for report in (*facts.reports, *([facts.store_problem] if facts.store_problem else [])):
         print_note(report)
     rows = [
@@ -45,12 +55,12 @@ def inspect(context: click.Context, directory: Path, output: str) -> None:
     else:
         _print_facts(facts)
         print_table(("SEGMENT", "BYTES", "BEGINS BEHIND BATCH"), rows)
-    if facts.damaged_ops or facts.store_problem or not facts.is_end_certain:
-        context.exit(ExitCode.FAILED)
 
 
 def _print_facts(facts: LogFacts) -> None:
     end = "" if facts.is_end_certain else ", which is in doubt"
+    if facts.refusal:
+        end = " could be read"
     click.echo(f"{facts.owner}, opened {facts.boot_count} times, view {facts.view}")
     batches = f"batches {facts.base_op + 1} to {facts.head_op}"
     if facts.head_op == facts.base_op:
@@ -58,6 +68,5 @@ def _print_facts(facts: LogFacts) -> None:
     click.echo(f"{batches}{end}; chain {facts.head_hash}")
     if facts.damaged_ops:
         click.echo(f"damaged: {', '.join(map(str, facts.damaged_ops))}; the group repairs them")
-    click.echo(
-        f"run store durable up to {facts.store_op}; an engine opens behind {facts.resume_op}"
-    )
+    opens = "" if facts.refusal else f"; an engine opens behind {facts.resume_op}"
+    click.echo(f"run store durable up to {facts.store_op}{opens}")

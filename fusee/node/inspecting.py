@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.errors import DirectoryRefused
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError
 from fusee.log import superblock as sb
 from fusee.log.member_scan import MemberScan
 from fusee.log.scan import LogScan
-from fusee.log.segment import segment_name
+from fusee.log.segment import segment_name, segment_number
 from fusee.node.offline import look_at
 from fusee.store.copied import open_copy
 
@@ -40,7 +40,8 @@ class LogFacts(msgspec.Struct, frozen=True):
     `resume_op`: a lone engine opens behind this batch, for the run store has all before it.
     `store_op`: up to here the run store was last known to be durable. `store_problem`: why it is
     of no use where it is needed, as the log does not reach back to its first batch; else empty.
-    `reports`: lines that an operator must see.
+    `reports`: lines that an operator must see. `refusal`: why the log cannot be read beyond
+    `head_op`; else empty.
     """
 
     owner: str
@@ -57,10 +58,20 @@ class LogFacts(msgspec.Struct, frozen=True):
     damaged_ops: list[int]
     segments: list[SegmentFacts]
     reports: list[str]
+    refusal: str = ""
+
+
+class LogUnreadable(EngineError):
+    """A log cannot be read to its end, for this `reason`; `facts` is what is known all the same."""
+
+    def __init__(self, reason: EngineError, facts: LogFacts) -> None:
+        super().__init__(str(reason))
+        self.reason = reason
+        self.facts = facts
 
 
 def inspect_log(path: Path) -> LogFacts:
-    """Read a log to its end, checking every batch. Raises as `offline.look_at`."""
+    """Read a log to its end, checking every batch. Raises `LogUnreadable`, and as `look_at`."""
     return look_at(path, partial(_inspect, path))
 
 
@@ -71,20 +82,46 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
     reports = [f"superblock: copies {bad} are bad; the next open rewrites them"] if bad else []
     if not superblock.boot_count and device.size(segment_name(superblock.base.segment)) < 0:
         return _facts(superblock, None, [], [], reports)  # Formatted, never used.
-    if superblock.is_of_group:
-        member = MemberScan(device.read, device.files(), superblock)
-        end = member.run()
-        segments = [_segment(header, None) for header in member.headers]
-        log = member.content.log
-        begin_op = max(log.base.op, log.covered.op)
-        problem = _problem(path, superblock, begin_op, end.op)
-        return _facts(superblock, end, segments, sorted(log.damaged), reports, problem)
-    scan = LogScan(device.read, device.files(), superblock)
-    for _ in scan.batches():
-        pass  # Reading them is the check.
+    scan: LogScan | None = None
+    head_op, head_hash = superblock.base.op, superblock.base.hash
+    try:
+        if superblock.is_of_group:
+            return _of_member(path, device, superblock, reports)
+        scan = LogScan(device.read, device.files(), superblock)
+        for batch in scan.batches():  # Reading them is the check.
+            head_op, head_hash = batch.op, batch.hash
+    except (AcknowledgedDataLost, DirectoryRefused) as error:
+        known = msgspec.structs.replace(
+            _facts(superblock, None, _files(device, scan), [], reports),
+            head_op=head_op,
+            head_hash=head_hash.hex(),
+            is_end_certain=False,
+            refusal=str(error),
+        )
+        # Raised, so that `look_at` looks again where an engine was writing.
+        raise LogUnreadable(error, known) from error
     segments = [_segment(start.header, start.base.op) for start in scan.starts]
     problem = _problem(path, superblock, superblock.base.op, scan.end.op)
     return _facts(superblock, scan.end, segments, [], reports, problem)
+
+
+def _of_member(
+    path: Path, device: FileDevice, superblock: Superblock, reports: list[str]
+) -> LogFacts:
+    member = MemberScan(device.read, device.files(), superblock)
+    end = member.run()
+    segments = [_segment(header, None) for header in member.headers]
+    log = member.content.log
+    begin_op = max(log.base.op, log.covered.op)
+    problem = _problem(path, superblock, begin_op, end.op)
+    return _facts(superblock, end, segments, sorted(log.damaged), reports, problem)
+
+
+def _files(device: FileDevice, scan: LogScan | None) -> list[SegmentFacts]:
+    """Return the segments that are there, also those that a scan has not come to."""
+    begins = {} if scan is None else {start.header.file: start.base.op for start in scan.starts}
+    names = sorted(name for name in device.files() if segment_number(name) is not None)
+    return [SegmentFacts(name, device.size(name), begins.get(name)) for name in names]
 
 
 def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) -> str:

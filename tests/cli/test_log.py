@@ -75,3 +75,26 @@ def test_a_log_that_begins_later_is_whole_with_its_run_store_only(fusee, tmp_pat
 
 def test_what_is_no_directory_of_an_engine_is_not_found(fusee, tmp_path):
     assert fusee("log", "inspect", tmp_path / "nowhere").exit_code == 9
+
+
+def test_of_a_log_that_has_lost_data_it_says_what_is_known_and_then_refuses(fusee, tmp_path):
+    fill(tmp_path, 3)
+    whole, _ = facts_of(fusee, tmp_path)
+    segment = tmp_path / "segment-000000000001"
+    data = bytearray(segment.read_bytes())
+    data[data.index(b"echo-2")] ^= 1
+    segment.write_bytes(data)
+
+    facts, done = facts_of(fusee, tmp_path)
+    shown = fusee("log", "inspect", tmp_path)
+
+    assert (done.exit_code, shown.exit_code) == (5, 5)
+    assert 0 < facts["head_op"] < whole["head_op"]
+    assert f"whole up to op {facts['head_op']};" in facts["refusal"]
+    assert facts["refusal"] in done.stderr
+    assert (facts["segments"][0], facts["store_op"]) == (whole["segments"][0], whole["store_op"])
+    assert f"batches 1 to {facts['head_op']} could be read" in shown.stdout
+
+    segment.write_bytes(data[:8192])
+    facts, done = facts_of(fusee, tmp_path)
+    assert (done.exit_code, facts["head_op"], facts["segments"][0]["size_bytes"]) == (5, 0, 8192)
