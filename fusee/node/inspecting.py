@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError
+from fusee.io.holder import find_holder
 from fusee.log import superblock as sb
 from fusee.log.member_scan import MemberScan
 from fusee.log.scan import LogScan
@@ -24,6 +26,9 @@ if TYPE_CHECKING:
     from fusee.log.ending import LogEnd
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
+
+# A copy is refused as if the log began later: of that text only the reason holds where it does not.
+_NOT_BELIEVED = re.compile(r".*?(?: cannot be used: (.*)\. The log beside it| was found damaged;)")
 
 
 class SegmentFacts(msgspec.Struct, frozen=True):
@@ -101,6 +106,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
         # Raised, so that `look_at` looks again where an engine was writing.
         raise LogUnreadable(error, known) from error
     segments = [_segment(start.header, start.base.op) for start in scan.starts]
+    reports += _rebuilding(path, superblock, superblock.base.op, scan.end.op)
     problem = _problem(path, superblock, superblock.base.op, scan.end.op)
     return _facts(superblock, scan.end, segments, [], reports, problem)
 
@@ -113,6 +119,7 @@ def _of_member(
     segments = [_segment(header, None) for header in member.headers]
     log = member.content.log
     begin_op = max(log.base.op, log.covered.op)
+    reports += _rebuilding(path, superblock, begin_op, end.op)
     problem = _problem(path, superblock, begin_op, end.op)
     return _facts(superblock, end, segments, sorted(log.damaged), reports, problem)
 
@@ -139,6 +146,28 @@ def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) ->
         f"the run store ends with batch {applied_op}, and the log has {begin_op + 1} to {head_op}."
         " Bring both back from one backup"
     )
+
+
+def _rebuilding(path: Path, superblock: Superblock, begin_op: int, head_op: int) -> list[str]:
+    """Say why the run store will be built anew (RS-6), if the log reaches back and it will."""
+    if begin_op or not head_op:
+        return []
+    try:
+        with closing(open_copy(path, superblock, begin_op)) as store:
+            applied_op = store.state.applied_op
+    except DirectoryRefused as error:
+        refused = _NOT_BELIEVED.match(str(error))
+        if refused is None:
+            return [f"the run store was not checked: {error}"]
+        why = refused[1] or "it was found damaged"
+        if why.endswith("ends with batch 0"):
+            return []  # It has not been written to yet, and goes on from there.
+    else:
+        # An engine that has it open may have gone on since the log was read.
+        if applied_op <= head_op or find_holder(path) is not None:
+            return []
+        why = f"it ends with a batch {applied_op} that the log does not have"
+    return [f"the run store will be built anew from the log at the next open: {why}"]
 
 
 def _segment(header: SegmentHeader, begins_behind: int | None) -> SegmentFacts:

@@ -98,3 +98,13 @@ def test_of_a_log_that_has_lost_data_it_says_what_is_known_and_then_refuses(fuse
     segment.write_bytes(data[:8192])
     facts, done = facts_of(fusee, tmp_path)
     assert (done.exit_code, facts["head_op"], facts["segments"][0]["size_bytes"]) == (5, 0, 8192)
+
+
+def test_it_says_why_a_run_store_will_be_built_anew_from_a_log_that_has_it_all(fusee, tmp_path):
+    fill(tmp_path, 3)
+    (tmp_path / "runs.db").write_bytes(bytes(range(256)) * 64)
+
+    facts, done = facts_of(fusee, tmp_path)
+
+    said = "the run store will be built anew from the log at the next open: file is not a database"
+    assert (done.exit_code, facts["reports"], done.stderr) == (0, [said], f"note: {said}\n")
