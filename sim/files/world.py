@@ -17,41 +17,17 @@ from fusee.store.export import checkpoint_at, read_chunks
 from fusee.store.opening import open_database
 from fusee.store.places import FilePlace, MemoryPlace, file_of
 from fusee.store.shelf import Shelf
-from fusee.store.stores import StoreFiles
 from fusee.testing.seeds import stream
-from sim.files import vfs
+from sim.files.places import VfsStores
 from sim.files.volume import Volume
 from sim.store.run_log import GROUP_ID
 from sim.store.world import Broken, KeptStore, quietly
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
-
     from fusee.base.ids import OpNumber
     from fusee.engine.fold import StoreState
     from fusee.log.superblock import Checkpoint
-    from fusee.store.places import Place
     from sim.files.cached import Loss
-
-
-class _Place(FilePlace):
-    def connect(self) -> sqlite3.Connection:
-        with vfs.connecting():
-            return super().connect()
-
-    def peek(self) -> Iterator[sqlite3.Connection]:
-        with vfs.connecting():
-            yield from super().peek()
-
-
-class _Stores(StoreFiles):
-    def __init__(self, directory: Path) -> None:
-        super().__init__(directory)
-        self.directory = directory
-
-    def place(self, store_op: int) -> Place:
-        return _Place(self.directory, file_of(store_op))
 
 
 class FileWorld(KeptStore):
@@ -76,7 +52,7 @@ class FileWorld(KeptStore):
 
     def open(self) -> None:
         """Begin a life as a replica does."""
-        self._stores = _Stores(self.volume.directory)
+        self._stores = VfsStores(self.volume.directory)
         self._stores.keep(self.store_op)
         self.shelf, self.offered = Shelf(self._stores), None
         self._open_in_force()

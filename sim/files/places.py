@@ -1,0 +1,35 @@
+"""The product's files of run stores, with connections that go through the VFS."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.store.places import FilePlace, file_of
+from fusee.store.stores import StoreFiles
+from sim.files import vfs
+
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Iterator
+
+
+class VfsPlace(FilePlace):
+    """One database."""
+
+    def connect(self) -> sqlite3.Connection:
+        """Return a connection."""
+        with vfs.connecting():
+            return super().connect()
+
+    def peek(self) -> Iterator[sqlite3.Connection]:
+        """Yield connections that change nothing."""
+        with vfs.connecting():
+            yield from super().peek()
+
+
+class VfsStores(StoreFiles):
+    """The databases of one directory."""
+
+    def place(self, store_op: int) -> VfsPlace:
+        """Return the place of one of them."""
+        return VfsPlace(self._directory, file_of(store_op))
