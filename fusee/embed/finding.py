@@ -9,12 +9,14 @@ A query that nobody waits for any more is broken off.
 from __future__ import annotations
 
 import asyncio
+import sqlite3
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
 from fusee.embed.beside import beside
 from fusee.engine.run import Run
+from fusee.store.failures import unreadable
 from fusee.store.finder import Finder
 
 if TYPE_CHECKING:
@@ -80,12 +82,7 @@ class Finding:
             async with self._turn:
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
-                if self._finder is None:
-                    stored = self._stored
-                    self._finder = Finder(
-                        stored.place.connect(), code=self._code, on_damage=stored.on_damage
-                    )
-                finder = self._finder
+                finder = self._finder = self._finder or self._connected()
                 return await beside(
                     lambda: look(finder, held, now_us),
                     "fusee-finder",
@@ -95,6 +92,14 @@ class Finding:
                 )
         finally:
             self._asked -= 1
+
+    def _connected(self) -> Finder:
+        stored = self._stored
+        try:
+            connection = stored.place.connect()
+        except (sqlite3.Error, OSError) as error:
+            raise unreadable(error) from error
+        return Finder(connection, code=self._code, on_damage=stored.on_damage)
 
     async def _applied(self, op: int) -> None:
         """Wait until the store has a batch, so that a list holds what was acknowledged before."""

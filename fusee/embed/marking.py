@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.errors import RunStoreDamaged
 from fusee.engine.retention import next_mark_us
+from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     import asyncio
@@ -13,6 +15,7 @@ if TYPE_CHECKING:
     from fusee.embed.engine_node import EngineNode
     from fusee.store.reader import Reader
 
+LOGGER = logger("fusee")
 DELAY_S_MAX = 3600.0
 """The wall clock may be set meanwhile."""
 LOOK_S = 10.0
@@ -44,6 +47,7 @@ class Marking:
         self._marked_bytes = -1
         """Behind the mark that lies there the next one is on its way."""
         self._marked_us = 0
+        self._has_failed = False
         self._timer: asyncio.TimerHandle | None = None
         # Nothing may be written for days. Not at once: damage in the store must not end an opening.
         self._look_in(0)
@@ -73,7 +77,15 @@ class Marking:
         node = self._node
         if node.stopped is not None:
             return
-        due_us = next_mark_us(self._index.first_expiry_us(), self._marked_us)
+        try:
+            due_us = next_mark_us(self._index.first_expiry_us(), self._marked_us)
+        except RunStoreDamaged as error:
+            if not self._has_failed:
+                LOGGER.error("old runs stay until it is known which they are: %s", error)
+            self._has_failed = True
+            self._look_in(LOOK_S)
+            return
+        self._has_failed = False
         if due_us is None:
             return
         now_us = node.now_us()

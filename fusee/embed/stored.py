@@ -8,6 +8,7 @@ is left as it was.
 
 from __future__ import annotations
 
+import sqlite3
 from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
@@ -15,7 +16,8 @@ from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, MIB, SHARD_COUNT
 from fusee.engine.recovery import Recovery
 from fusee.engine.table import DamagedTable
-from fusee.store.opening import doubt, open_database
+from fusee.store.failures import is_damage
+from fusee.store.opening import doubt, not_now, open_database
 from fusee.store.places import MemoryPlace
 from fusee.store.reader import Reader
 
@@ -87,12 +89,20 @@ class Stored:
         on_damage: Callable[[], object] | None = None,
         store_op: int = 0,
     ) -> None:
-        """`on_damage` is called where damage is met, on any thread, instead of `place.condemn`."""
+        """`on_damage` is called where damage is met, on any thread, instead of `place.condemn`.
+
+        Raises `DirectoryRefused`, and has closed the database then.
+        """
+        try:
+            connection = place.connect()
+        except (sqlite3.Error, OSError) as error:
+            database.close()
+            raise not_now(place, error) from error
         self.database = database
         self.store_op = store_op
         """Which of a replica's stores this is: its last transaction may outlast an exchange."""
         self.on_damage = on_damage or place.condemn
-        self.index = Reader(place.connect(), database.state, self.on_damage)
+        self.index = Reader(connection, database.state, self.on_damage)
         self.recovery = Recovery(SHARD_COUNT, dues, self.index)
         self._tail: list[Batch] = []
         self.place = place
@@ -159,10 +169,12 @@ def open_stored(place: Place, log: FileLog, tail: LogTail) -> Stored:
             for batches in tail.from_op(stored.recovery.op + 1, log):
                 stored.take(batches)
         except (DamagedTable, RunStoreDamaged) as error:
+            stored.close()
+            if isinstance(cause := error.__cause__, sqlite3.Error) and not is_damage(cause):
+                raise not_now(place, cause) from cause
             if not state.applied_op:
                 raise
             # The log is in order, so the rows are not: an older file under a newer WAL, or damage.
-            stored.close()
             open_database(place, group_id, base_op=base.op, doubt=str(error)).close()
             raise LogNeeded from error
     except BaseException:

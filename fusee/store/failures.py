@@ -33,6 +33,11 @@ def judged(error: BaseException) -> BaseException:
     return RunStoreDamaged(f"the run store cannot be written: {error}")
 
 
+def unreadable(error: BaseException) -> EngineError:
+    """Return what those hear whose list cannot be read."""
+    return EngineError(f"the run store cannot be read: {error}")
+
+
 def told(error: BaseException) -> EngineError:
     """Return what those hear who wait for a store whose transactions fail."""
     if isinstance(error, RunStoreDamaged):

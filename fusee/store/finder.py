@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgspec
 
 from fusee.base.durations import instant
-from fusee.base.errors import BadQuery, EngineError, RunStoreDamaged
+from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.fold import RunRow as StoredRow
 from fusee.engine.listing import NO_CODE, Found, RunCount
@@ -29,7 +29,7 @@ from fusee.search.expressions import All, IsNull
 from fusee.search.parser import parse
 from fusee.search.resolve import resolve
 from fusee.search.words import bad
-from fusee.store.failures import is_damage
+from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, one_moment
 from fusee.store.statements import (
     CODE,
@@ -205,7 +205,7 @@ class Finder:
                 self._on_damage()
             if isinstance(error, RunStoreDamaged):
                 raise
-            raise EngineError(f"the run store cannot be read: {error}") from error
+            raise unreadable(error) from error
 
     def _execute(self, statement: Sql) -> list[Any]:
         if " held" in statement.text:  # The text has no words but ours.

@@ -42,11 +42,15 @@ def open_database(place: Place, group_id: bytes, *, base_op: int, doubt: str = "
     try:
         return _open(place, group_id, base_op, doubt)
     except (sqlite3.OperationalError, OSError) as error:
-        # A full disk, a lack of descriptors: the database may be a good one.
-        raise DirectoryRefused(
-            f"{place.name} cannot be opened: {error}. See to the disk, its free space and what"
-            " this process may open, then open it again"
-        ) from error
+        raise not_now(place, error) from error
+
+
+def not_now(place: Place, error: BaseException) -> DirectoryRefused:
+    """Return what to say of a database that may be a good one: its disk is full, or has failed."""
+    return DirectoryRefused(
+        f"{place.name} cannot be opened: {error}. See to the disk, its free space and what"
+        " this process may open, then open it again"
+    )
 
 
 def _open(place: Place, group_id: bytes, base_op: int, doubt: str) -> Database:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any, cast
 
+from fusee.base.errors import RunStoreDamaged
 from fusee.embed.marking import Marking
+from fusee.testing.host_loop import HostLoop
+from fusee.testing.scheduler import Scheduler
 from tests.support.aio import in_loop
 
 
@@ -64,3 +67,22 @@ async def test_who_follows_wants_a_mark_when_it_leads() -> None:
     marks.look(120, 0)
 
     assert node.marks == 1
+
+
+class Unreadable:
+    """A store on a disk that fails."""
+
+    def first_expiry_us(self) -> None:
+        raise RunStoreDamaged("the run store cannot be read: disk I/O error")
+
+
+def test_a_store_that_cannot_be_read_is_told_of_once_and_asked_again(caplog) -> None:
+    scheduler, raised = Scheduler(None), []
+    loop = HostLoop(scheduler, raised.append, lambda: None)
+    marks = Marking(cast("Any", Node()), cast("Any", Unreadable()), loop, None)
+
+    assert all(scheduler.run_next() for _ in range(10))
+
+    assert raised == []
+    assert [record.levelname for record in caplog.records] == ["ERROR"]
+    marks.close()
