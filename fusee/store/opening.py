@@ -89,8 +89,12 @@ def _lacks_tables(error: sqlite3.Error) -> bool:
 
 
 def _open_as_it_is(place: Place, group_id: bytes, base_op: int) -> Database:
-    if place.is_condemned:
+    try:
+        # Not only behind a mark: a close tells of no failure, and a kill may come before one.
         place.renew_wal()
+    except OSError:
+        if place.is_condemned:
+            raise  # Else a full disk would keep an engine from opening.
     _check_file(place)
     connection = place.connect()
     try:

@@ -13,6 +13,8 @@ def play(play: FilePlay) -> None:
     play.at("sync", "-wal")
     play.work(is_saved=True)
     assert play.keeper.failure is not None
+    (mark,) = play.volume.directory.glob("*-damaged")
+    mark.unlink()  # As if a kill had come first; nor does a close or an opening leave one.
     play.restart()
     saved_op = play.base_op
     play.at("write", ".db")  # So the savepoint is in the WAL alone.

@@ -261,3 +261,14 @@ def test_a_wal_that_cannot_be_written_anew_leaves_no_copy(directory: Path) -> No
         open_database(FilePlace(directory), GROUP_ID, base_op=1)
 
     assert not (directory / f"{FILE}-wal.new").is_symlink()
+
+
+def test_a_store_that_nobody_doubts_opens_where_its_wal_cannot_be_written_anew(
+    directory: Path,
+) -> None:
+    """A disk that is full keeps no engine from letting its runs end."""
+    before = applied_op(directory)
+    (directory / f"{FILE}-wal").write_bytes(b"")
+    (directory / f"{FILE}-wal.new").symlink_to("nowhere/copy")
+
+    assert applied_op(directory, base_op=1) == before

@@ -1,0 +1,6 @@
+DESCRIPTION = "Only the WAL of a store that was marked as damaged is written anew (RS-29)."
+MODULE = "fusee.store.opening"
+FRAGMENT = "place.renew_wal()"
+INSTEAD = "place.is_condemned and place.renew_wal()"
+LEVEL = "files"
+SCENARIO = "no_savepoint_stands_on_what_a_flush_has_lost"
