@@ -2,7 +2,7 @@
 # Needs Python 3.11 to 3.13, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test lint types unit evict others check-quick sim sim-groups tla tla-nightly alerts bench clean
+.PHONY: help demo demo-cluster test lint types unit evict others check-quick sim sim-groups sim-files tla tla-nightly alerts bench clean
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.13 python3.12 python3.11; do \
@@ -78,6 +78,12 @@ sim-groups: $(DEV) ## twenty minutes of fresh seeds at the levels of groups
 	@$(BIN)/python -m sim.swarm --level node --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
+
+# Takes a Python that is linked to libsqlite3. `make test` has some seeds of each, where it is.
+sim-files: $(DEV) ## ten minutes of fresh seeds with faults below SQLite: under a store, an engine, a group
+	@$(BIN)/python -m sim.swarm --level files --seeds fresh --minutes 2
+	@$(BIN)/python -m sim.swarm --level full --workload files --seeds fresh --minutes 4
+	@$(BIN)/python -m sim.swarm --level cluster --workload files --seeds fresh --minutes 4
 
 tla: $(TLC) ## search the TLA+ models, and each with a bug that must be found; needs Java
 	@$(BIN)/python -m tla.check $(MODELS)

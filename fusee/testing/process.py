@@ -15,7 +15,7 @@ from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.engine import Engine
 from fusee.engine.run import Run
@@ -247,7 +247,7 @@ class Process:
             if not self.is_alive:
                 return  # It died while it closed, in work beside the loop that nobody hears of.
             self.was_closed = self._is_asked and self.engine.stopped is None
-        except (AcknowledgedDataLost, DirectoryRefused) as error:
+        except (AcknowledgedDataLost, DirectoryRefused, RunStoreDamaged) as error:
             self.refusal = error
         except PowerLost:
             return
@@ -281,12 +281,16 @@ class Process:
         if not self._closing.done():
             self._closing.set_result(None)
 
+    def may_end_by(self, error: BaseException) -> bool:
+        """Whether this world has given its engine a cause to stop for that."""
+        return isinstance(error, OSError)
+
     def _iterated(self) -> None:
         if not self.is_alive:
             return
         stopped = self.engine.stopped
         if stopped is not None and not self._closing.done():
-            if not isinstance(stopped, OSError):
+            if not self.may_end_by(stopped):
                 self.world.on_error(f"life {self.number}: its engine stopped: {stopped!r}", stopped)
             self._closing_now()
         try:

@@ -36,13 +36,14 @@ class WholeGroup:
         delay_us: int = 100,
         stall: float = 0.0,
         events_max: int = EVENTS_MAX,
+        is_on_files: bool = False,
     ) -> None:
         """`settings` are those of each machine."""
         self.ledger = GroupLedger()
         self.witness = Witness(self.ledger, stream(seed, "witness"), founders(len(settings)))
         self.service = GroupService(self.ledger, lambda: False)
         self.registry = Registry(workflows(self.service))
-        self._seed, self._events_max = seed, events_max
+        self._seed, self._events_max, self._is_on_files = seed, events_max, is_on_files
         self.machines: list[Machine] = self.witness.machines
         for slot, furnished in enumerate(settings):
             self._add(slot, furnished).found()
@@ -61,6 +62,7 @@ class WholeGroup:
             make_registry=lambda: self.registry,
             settings=settings,
             events_max=self._events_max,
+            is_on_files=self._is_on_files,
             beside=self.machines[0] if self.machines else None,
         )
         machine.function_of = self.service.function_of  # type: ignore[assignment]

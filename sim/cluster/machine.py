@@ -85,7 +85,6 @@ class Machine(StoreWorld):
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
         self.platters = Platters(self.disk)
-        self.stores = MortalStores(self)
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
 
@@ -93,6 +92,9 @@ class Machine(StoreWorld):
         """Make its blank directory that of one of the first members."""
         new = new_member(Founded(GROUP), self.members, self.member_slot)
         format_directory(SimDevice(self.disk), new, now_us=START_US)
+
+    def _blank_memory(self) -> MortalStores:
+        return MortalStores(self)
 
     def _make_process(self, registry: Registry) -> Process:
         if self.is_alone:
@@ -117,7 +119,7 @@ class Machine(StoreWorld):
         self.is_set_back = self.is_barred = False
         self.platters = Platters(self.disk)
         self.written.clear()
-        self.stores, self.was_store_hurt = MortalStores(self), False
+        self.stores, self.was_store_hurt = self.blank_stores(), False
         self.disks_lost += 1
         self._moves += moves
 
@@ -157,11 +159,6 @@ class Machine(StoreWorld):
         """Whether its replica takes calls."""
         return self.process is not None and self.process.is_open
 
-    def point(self, name: str) -> None:
-        """Let its process pass a point, if there is one."""
-        if self.process is not None:
-            self.process.point(name)
-
     def crossing_us(self) -> int:
         """Draw how long it takes one thread to hear another: mostly no time, sometimes a while."""
         random = self.random
@@ -176,7 +173,7 @@ class Machine(StoreWorld):
             return  # A copy that cannot read its end denies nothing; the other is not this disk.
         random = self.random
         if self.lives > 1 and random.random() < self.rot * STORE_LOST:
-            self.stores, self.was_store_hurt = MortalStores(self), True
+            self.stores, self.was_store_hurt = self.blank_stores(), True
             self.marks.hit("fault:store-lost")
         files = self.disk.names
         sound = [name for name in self.written if name in files and not files[name].damaged]

@@ -215,7 +215,8 @@ class ReplicaProcess(StoreProcess):
             change(role)
             if isinstance(role, Leading):
                 self._watch_appends(seat)
-            self.world.witness.on_role(self, role, has_led=has_led)
+            with self.world.looked_into():
+                self.world.witness.on_role(self, role, has_led=has_led)
 
         seat._on_role = changed
 

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.cluster.stores import MortalStores
-
 if TYPE_CHECKING:
     from fusee.log.superblock import Remembered, Superblock
     from sim.cluster.machine import Machine
@@ -27,7 +25,7 @@ class Snapshot:
         self._disk = (machine.own_disk or machine.disk).clone()
         self._platters = machine.platters.clone()
         self._written = dict(machine.written)
-        self._stores = MortalStores(machine)
+        self._stores = machine.blank_stores()
         self._stores.set_back(machine.stores)
 
     @property

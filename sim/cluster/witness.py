@@ -250,7 +250,7 @@ class Witness(Watcher):
         refusal, process.refusal = process.refusal, None
         if isinstance(refusal, DirectoryRefused) and machine.reason_to_refuse:
             machine.on_refused(machine.reason_to_refuse)
-        elif refusal is not None:
+        elif refusal is not None and not process.may_end_by(refusal):
             self._ledger.blame(f"a member's disk was refused: {refusal}")
 
     # ------------------------------------------------------------ the end

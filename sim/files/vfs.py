@@ -100,6 +100,8 @@ class _Shim:
             ) from None
         self.disks: dict[Path, Disk] = {}
         """By directory."""
+        self.mistakes: list[BaseException] = []
+        """What disks have raised: SQLite, which has called them, lets nothing through."""
         self.usual: _Vfs = library.sqlite3_vfs_find(None).contents
         self.vfs = _Vfs.from_buffer_copy(self.usual)
         self.vfs.name = b"fusee-sim"
@@ -109,7 +111,11 @@ class _Shim:
 
     def _ask(self, path: Path, what: str, *details: Any, gone: Any = OK) -> Any:
         disk = self.disks.get(path.parent)
-        return gone if disk is None else getattr(disk, what)(path, *details)
+        try:
+            return gone if disk is None else getattr(disk, what)(path, *details)
+        except BaseException as error:
+            self.mistakes.append(error)
+            return gone
 
     def _open(self, vfs: int, name: int | None, file: int, flags: int, out: int | None) -> int:
         code: int = self.usual.open(vfs, name, file, flags, out)
@@ -159,8 +165,11 @@ _shim = cache(_Shim)
 
 
 def check() -> None:
-    """Raise `NotHere` where this Python keeps its SQLite to itself."""
-    _shim()
+    """Raise `NotHere` where this Python keeps its SQLite to itself, and what a disk has raised."""
+    shim = _shim()
+    mistakes, shim.mistakes = shim.mistakes, []
+    if mistakes:
+        raise mistakes[0]
 
 
 def mount(directory: Path, disk: Disk) -> None:

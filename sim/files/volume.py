@@ -98,23 +98,24 @@ class Volume:
         code, done_bytes = self._code("write", path), len(data)
         if code:
             done_bytes = self._random.randrange(len(data))
-        elif self.is_full and (size_bytes := path.stat().st_size) < offset + len(data):
-            code, done_bytes = sqlite3.SQLITE_FULL, max(0, size_bytes - offset)
-        if done_bytes and self.remains is None:
+        elif self.is_full and self._counts(path):
+            done_bytes = min(done_bytes, max(0, path.stat().st_size - offset))
+            code = sqlite3.SQLITE_FULL if done_bytes < len(data) else OK
+        if done_bytes and self._counts(path):
             self._files[path.name] = self._file(path).written(offset, data[:done_bytes])
         return code, done_bytes
 
     def truncate(self, path: Path, size_bytes: int) -> int:
         """Take another size."""
         code = self._code("truncate", path)
-        if not code and self.remains is None:
+        if not code and self._counts(path):
             self._files[path.name] = self._file(path).truncated(size_bytes)
         return code
 
     def sync(self, path: Path) -> int:
         """Make a file durable, or lose some of it."""
         code = self._code("sync", path)
-        if self.remains is not None:
+        if not self._counts(path):
             return code
         file = self._file(path)
         left = file.flushed(self.flush_loss if code else NOTHING, self._random)
@@ -135,6 +136,10 @@ class Volume:
     def _code(self, operation: str, path: Path) -> int:
         has_failed = self.remains is None and self.fails(operation, path.name)
         return _CODES[operation] if has_failed else OK
+
+    def _counts(self, path: Path) -> bool:
+        """Whether anybody will find what is done to a file: one that was removed may be open."""
+        return self.remains is None and path.exists()
 
     def _file(self, path: Path) -> CachedFile:
         held = self._held.get(path.name)

@@ -14,7 +14,6 @@ from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_STUCK_S
 from fusee.io.log_files import read_superblock
 from fusee.testing.device import SimDevice
 from fusee.testing.plan import Peace
-from sim.mortal import WatchedStores
 
 if TYPE_CHECKING:
     from random import Random
@@ -29,6 +28,9 @@ LOST: Final = 0.15
 """How often the store is gone when a process comes back."""
 LOST_FOR_GOOD: Final = 0.5
 """The same where the log has let go of its beginning, which few do, and late."""
+FILES_FAIL: Final = 0.15
+"""Files fail at any time, for flushes are rare, and so are openings."""
+NOTICED: Final = 0.4
 
 
 class StoreTrouble:
@@ -41,6 +43,7 @@ class StoreTrouble:
         self._count = count
         self._lost: StoreDisks | None = None
         """What the log cannot make up for, until somebody brings it back."""
+        self._usual_fail = world.store_fail = FILES_FAIL * count * world.is_on_files
 
     async def rage(self) -> None:
         """Strike while there is work."""
@@ -56,9 +59,24 @@ class StoreTrouble:
                 continue
             world.store_fail = 0.5
             await world.sleep(random.choice(TIMES_US) / 1e6)
-            world.store_fail = 0.0
-            if world.process is not None and world.process.has_store_failed:
-                random.choice([world.process.close, world.process.die])()
+            world.store_fail = self._usual_fail
+            self._restart_if_failed()
+
+    def look(self) -> None:
+        """A second has passed: somebody may notice that files have failed."""
+        if self._usual_fail and self._random.random() < NOTICED:
+            self._restart_if_failed()
+
+    async def end(self) -> None:
+        """There is peace, and now somebody does."""
+        if self._usual_fail:
+            await self._world.serving()
+            self._restart_if_failed()
+
+    def _restart_if_failed(self) -> None:
+        process = self._world.process
+        if process is not None and process.has_store_failed:
+            self._random.choice([process.close, process.die])()
 
     def on_boot(self) -> None:
         """Let the store be gone, now and then."""
@@ -73,7 +91,7 @@ class StoreTrouble:
         world.marks.hit("fault:store-lost")
         if superblock.base.op:
             self._lost = world.stores
-        world.stores = WatchedStores(world)
+        world.stores = world.blank_stores()
 
     def on_open(self) -> list[str]:
         """Return what is wrong with an opening that has succeeded."""

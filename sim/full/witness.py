@@ -272,7 +272,7 @@ class Witness(Watcher):
         disk = self.world.disk
         self.world.marks.hit("refused-to-open")
         self.counters["refusals_to_open"] += 1
-        if self.store_trouble.mends(refusal):
+        if process.may_end_by(refusal) or self.store_trouble.mends(refusal):
             process.refusal = None
             return
         if not disk.has_damage():

@@ -27,6 +27,7 @@ from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
+from sim.files.stores import draw_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.judging import is_cut_short
 from sim.mortal import STORE_MARKS
@@ -46,8 +47,9 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_seed"]
 
 NAME: Final = "cluster"
-WORKLOADS: Final = {"programs": 1.0, "operators": 5.0}
-"""With how much more often people change the group, or its directories."""
+WORKLOADS: Final = {"programs": 1.0, "operators": 5.0, "files": 1.0}
+"""With how much more often people change the group, or its directories. `files` has the stores in
+real files, and their faults below SQLite."""
 MEMBERS: Final = 3
 WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_crashes": 2}
 MARKS: Final = (
@@ -136,12 +138,16 @@ class Seed:
         self.seed = seed
         self.options = options
         weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
+        is_on_files = options.workload == "files"
+        if is_on_files and "crash" not in options.without:
+            weather.chances.update(draw_chances(stream(seed, "file chances")))
         group = self.group = WholeGroup(
             seed,
             weather.settings,
             delay_us=weather.delay_us,
             stall=weather.stall,
             events_max=options.events_max,
+            is_on_files=is_on_files,
         )
         self.world = group.world
         if weather.corrupt:

@@ -19,6 +19,7 @@ from fusee.testing.checkers.timers import early_timers
 from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.plan import POINTS, Peace, RandomPlan
 from fusee.testing.seeds import stream
+from sim.files.stores import draw_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.full.service import LoggingService
 from sim.full.spread import SpreadPlan
@@ -37,7 +38,8 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_seed"]
 
 NAME: Final = "full"
-WORKLOADS: Final = ("programs",)
+WORKLOADS: Final = ("programs", "files")
+"""`files` has the store in real files, and its faults below SQLite."""
 WORK: Final = {"workflows": 20, "steps": 60, "recoveries": 3, "crashes": 3, "late_crashes": 3}
 """What the median seed must do at least, or the campaign is idle."""
 MARKS: Final = (
@@ -77,6 +79,9 @@ class Seed:
         self.options = options
         random = stream(seed, "weather")
         self.weather = draw_weather(random, options.without)
+        is_on_files = options.workload == "files"
+        if is_on_files and "crash" not in options.without:
+            self.weather.chances.update(draw_chances(stream(seed, "file chances")))
         self.ledger = Ledger()
         self._where: list[str] = []
         """Where our own code raised, as text."""
@@ -96,6 +101,7 @@ class Seed:
             settings=self.weather.settings,
             watcher=self.witness,
             events_max=options.events_max,
+            is_on_files=is_on_files,
         )
         self.service.world = self.witness.world = self.world
         self.store_trouble = self.witness.store_trouble = StoreTrouble(
@@ -129,12 +135,14 @@ class Seed:
             # A pause between two lives is not counted: it may be an hour.
             await self.world.serving()
             await self.world.sleep(1.0)
+            self.store_trouble.look()
         await closing
         await hurting
         self.world.heal()
         self.weather.damage = self.weather.evict = self.weather.stall = 0.0
         self.weather.clock_us = 0
         self.world.wall_offset_us = max(0, self.world.wall_offset_us)
+        await self.store_trouble.end()
         for client in work:
             await client
         waited_s = 0.0

@@ -1,0 +1,174 @@
+"""The run stores of a whole process in real files: it may die at each write and flush of SQLite.
+
+The workload `files` of the full and cluster levels has these in place of `StoreDisks`. A death is
+a kill, which leaves the page cache, or a power cut, which tears and loses what was not flushed.
+While the disk is bad any operation may fail, on any thread and while the engine opens or closes.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakSet
+
+from fusee.store.chunks import ChunkFiles
+from fusee.store.places import Connection, file_of
+from fusee.testing.device import PowerLost
+from fusee.testing.disk import FREE_BYTES
+from sim.files import vfs
+from sim.files.cached import LOSSES
+from sim.files.places import VfsPlace, VfsStores
+from sim.files.volume import NEW, Volume
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+    from random import Random
+
+    from sim.files.cached import Loss
+    from sim.files.volume import Remains
+    from sim.mortal import StoreWorld
+
+FILE_POINTS: Final = {
+    "file-write": 0.0005, "file-sync": 0.03, "file-truncate": 0.05, "file-delete": 0.05,
+}  # fmt: skip
+"""With the chance of dying before that operation."""
+FAILING: Final = {"read": 0.003, "write": 0.002, "sync": 0.2, "truncate": 0.2, "delete": 0.2}
+"""Times `store_fail` of the machine: how often an operation fails."""
+
+
+def draw_chances(random: Random) -> dict[str, float]:
+    """Draw at which operations the processes of a seed die."""
+    return {point: odds for point, odds in FILE_POINTS.items() if random.random() < 0.6}
+
+
+class VolumeStores(VfsStores):
+    """Implements `fusee.store.stores.Stores` for one process after the other.
+
+    Each has a directory of its own, which stays until the next one begins: what a process does
+    while it falls apart reaches no other.
+    """
+
+    def __init__(self, machine: StoreWorld) -> None:
+        self._machine = machine
+        self._connections: WeakSet[sqlite3.Connection] = WeakSet()
+        self._mount(NEW)
+
+    def _mount(self, remains: Remains) -> None:
+        random = self._machine.file_random
+        self.volume = volume = Volume(random, remains)
+        volume.fails = self._fails
+        volume.flush_loss, volume.shows_lost_writes = random.choice(LOSSES), random.random() < 0.5
+        super().__init__(volume.directory)
+        self.given = _Chunks(volume.directory / "runs-given", self._machine, "exported")
+        self.taken = _Chunks(volume.directory / "runs-taken", self._machine, "staged")
+
+    def place(self, store_op: int) -> VfsPlace:
+        """Return the place of one of them."""
+        return _Place(self, file_of(store_op))
+
+    def free_bytes(self) -> int:
+        """Return that there is room: a disk is full without a warning."""
+        return FREE_BYTES
+
+    def remove(self, store_op: int) -> None:
+        """Pass a point, and remove one of them."""
+        self._machine.point("removing")
+        super().remove(store_op)
+
+    # ------------------------------------------------------------ lives
+
+    def begin(self) -> None:
+        """Lay out what the last process has left."""
+        if (remains := self.volume.remains) is not None:
+            self.dismantle()
+            self._mount(remains)
+
+    def set_back(self, earlier: VolumeStores) -> None:
+        """Hold the files of another machine, as when a snapshot of the volume is restored."""
+        self.volume.remains = earlier.volume.remains or earlier.volume.left_by(None)
+
+    def crash(self, choose: Callable[[Sequence[Loss | None]], Loss | None]) -> None:
+        """End a life by a kill or a power cut."""
+        self.volume.halt(choose((None, None, None, *LOSSES)))
+
+    def close(self) -> None:
+        """End a life in order."""
+        self.volume.halt(None)
+
+    def dismantle(self) -> None:
+        """Let go of descriptors and directory."""
+        self.close()
+        for connection in list(self._connections):
+            connection.close()
+        self.volume.close()
+        vfs.check()
+
+    # ------------------------------------------------------------ what SQLite does
+
+    def watch(self, connection: sqlite3.Connection) -> sqlite3.Connection:
+        """Let the statements of a connection end with its process."""
+        connection.__class__ = _Mortal
+        assert isinstance(connection, _Mortal)
+        connection.volume, connection.before = self.volume, self._machine.on_statement
+        self._connections.add(connection)
+        return connection
+
+    def _fails(self, operation: str, name: str) -> bool:
+        machine, process = self._machine, self._machine.process
+        if process is None or machine.is_looked_into:
+            return False
+        try:
+            process.point(f"file-{operation}")
+        except PowerLost:
+            return False  # Its statement says so.
+        self.volume.is_full = process.is_store_full
+        if process.is_store_full and operation == "write":
+            process.note_store_full()
+        chance = machine.store_fail * FAILING[operation]
+        if not chance or machine.file_random.random() >= chance:
+            return False
+        machine.trace.add(machine.now_us, "fails", operation, name)
+        machine.marks.hit(f"failed:{operation}")
+        process.note_store_failed()
+        return True
+
+
+class _Place(VfsPlace):
+    def __init__(self, stores: VolumeStores, file: str) -> None:
+        super().__init__(stores.volume.directory, file)
+        self._stores = stores
+
+    def connect(self) -> sqlite3.Connection:
+        return self._stores.watch(super().connect())
+
+
+class _Mortal(Connection):
+    """SQLite finishes a statement in which the process has died. Nobody gets further."""
+
+    volume: Volume
+    before: Callable[[str], None]
+
+    def execute(self, sql: str, *parameters: Any) -> sqlite3.Cursor:
+        cursor = self.cursor()
+        try:
+            if self.volume.remains is None:
+                self.before(sql)
+                cursor.execute(sql, *parameters)
+            return cursor
+        finally:
+            if self.volume.remains is not None:
+                cursor.close()  # Not on the way up: no callback runs while something is raised.
+                raise PowerLost
+
+
+class _Chunks(ChunkFiles):
+    def __init__(self, directory: Path, machine: StoreWorld, point: str) -> None:
+        super().__init__(directory)
+        self._machine = machine
+        self._point = point
+
+    def put(self, data: bytes) -> bytes:
+        known = super().put(data)
+        self._machine.point(self._point)
+        return known

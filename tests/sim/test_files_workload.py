@@ -1,0 +1,58 @@
+"""Whole engines whose stores are in real files: seeds are clean, the same each time, and hurt."""
+
+from __future__ import annotations
+
+import gc
+import os
+
+import pytest
+
+from sim.files import vfs
+from sim.levels import cluster, full
+from tests.support.lacking import skipped_if_not_here
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def has_vfs():
+    with skipped_if_not_here():
+        vfs.check()
+
+
+def descriptors_open() -> int:
+    gc.collect()
+    return len(os.listdir("/dev/fd"))
+
+
+@pytest.mark.parametrize(("level", "seeds"), [(full, range(8)), (cluster, range(1, 3))])
+def test_seeds_are_clean_and_die_and_fail_below_sqlite(level, seeds):
+    options = level.Options(workload="files")
+    descriptors = descriptors_open()
+
+    outcomes = [level.run_seed(seed, options) for seed in seeds]
+
+    assert [outcome.violations for outcome in outcomes if not outcome.is_clean] == []
+    reached = {mark for outcome in outcomes for mark in outcome.marks}
+    assert reached >= {"death:file-sync", "failed:read", "failed:sync", "store:does-not-open"}
+    assert level.run_seed(seeds[0], options) == outcomes[0]
+    assert descriptors_open() <= descriptors
+
+
+def test_without_crashes_and_faults_of_the_store_nothing_happens_below_sqlite():
+    options = full.Options(workload="files", without=frozenset({"crash", "store"}))
+
+    outcome = full.run_seed(6, options)
+
+    assert outcome.is_clean
+    assert not [mark for mark in outcome.marks if mark.startswith(("death:", "failed:"))]
+
+
+def test_what_a_disk_raises_below_sqlite_is_not_lost():
+    seed = full.Seed(0, full.Options(workload="files"))
+    seed.world.stores.volume.fails = lambda operation, name: 1 / 0
+
+    seed.world.stores.place(0).connect().execute("CREATE TABLE written (one)")
+
+    with pytest.raises(ZeroDivisionError):
+        seed.world.dismantle()
