@@ -22,7 +22,7 @@ import inspect
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
-from fusee.loop.exits import came_by_signal
+from fusee.base.exits import came_by_signal
 from fusee.loop.tasks import WorkflowTask
 
 if TYPE_CHECKING:

@@ -22,9 +22,9 @@ from collections import deque
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import AsyncGens
 from fusee.loop.evict import EVICTED_CALLS_AGAIN, EVICTED_CALLS_MAX, Evicted, leak, unwind
-from fusee.loop.exits import came_by_signal
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask

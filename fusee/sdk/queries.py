@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
-from fusee.loop.exits import came_by_signal
+from fusee.base.exits import came_by_signal
 from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
