@@ -24,3 +24,15 @@ def came_by_signal(error: BaseException) -> bool:
                     return True
         interrupted, trace = frame, trace.tb_next
     return False
+
+
+def pass_on_exit(error: BaseException) -> None:
+    """Raise again what came out of a user's code if it is to end the process (UC-1).
+
+    All else is the error of whom the code was called for, also what is no `Exception`: a
+    `CancelledError` needs no more than `result()` of something that was cancelled.
+    """
+    if isinstance(error, KeyboardInterrupt):
+        raise error
+    if isinstance(error, SystemExit) and came_by_signal(error):
+        raise error

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import EngineStopped, RetriesExhausted
+from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.engine.program import Arrival
 from fusee.record.failure import decode_failure, encode_failure
@@ -29,7 +30,8 @@ def failed_attempt(
     elapsed_s = max(0, now_us - first_us) / 1e6
     try:
         verdict = after_failure(op.retry, attempt, error, elapsed_s, random)
-    except Exception as broken:  # `when=` is the user's code.
+    except BaseException as broken:  # `when=` is the user's code.
+        pass_on_exit(broken)
         asked = f"asked about {repr_of(error)}"
         broken.add_note(f"raised by Retry(when=...) of step '{op.name}', {asked}")
         return failure(op.position, attempt, broken)

@@ -16,10 +16,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
+from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record import schema
 from fusee.record.hints import label as label_of
 from fusee.record.plan import Plan, Unfit, reachable
+from fusee.record.recorded import repr_of, text_of
 from fusee.record.scalars import write
 from fusee.record.tags import MARK
 
@@ -117,7 +119,8 @@ def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
             if value is None:
                 return b""
             data = write(value)
-        except Exception as exc:
+        except BaseException as exc:
+            pass_on_exit(exc)
             raise encode_error(exc, where) from exc
         if len(data) > limit:
             raise too_large(len(data), limit, where)
@@ -153,7 +156,8 @@ def _decoder(
         """Return the value of a payload."""
         try:
             return read(data or b"null")
-        except Exception as exc:
+        except BaseException as exc:
+            pass_on_exit(exc)
             raise _decode_error(exc, data, plan, label, where) from exc
 
     return decode
@@ -170,7 +174,8 @@ def _roundtripper(
         try:
             lowered = value if immutable else lower(value)
             data = b"" if lowered is None else write(lowered)
-        except Exception as exc:
+        except BaseException as exc:
+            pass_on_exit(exc)
             raise encode_error(exc, where) from exc
         if len(data) > limit:
             raise too_large(len(data), limit, where)
@@ -178,7 +183,8 @@ def _roundtripper(
             return data, value
         try:
             return data, read(data or b"null")
-        except Exception as exc:
+        except BaseException as exc:
+            pass_on_exit(exc)
             if isinstance(exc, MemoryError):
                 raise
             text = _why_unread(exc, data, plan)
@@ -190,7 +196,7 @@ def _roundtripper(
 # ---------------------------------------------------------------- errors
 
 
-def encode_error(exc: Exception, where: str) -> Exception:
+def encode_error(exc: BaseException, where: str) -> Exception:
     """Return the error to raise for what went wrong while encoding."""
     if isinstance(exc, MemoryError):
         return exc
@@ -201,11 +207,16 @@ def encode_error(exc: Exception, where: str) -> Exception:
         )
     elif isinstance(exc, RecursionError):
         text = "the value refers to itself or is nested too deeply; flatten it"
-    elif isinstance(exc, ValueError) and "integer string conversion" in str(exc):
+    elif isinstance(exc, ValueError) and "integer string conversion" in text_of(exc):
         text = "the int has too many digits to be written as text; store it as bytes or hex"
     else:
-        text = str(exc)
+        text = _said_by(exc)
     return EncodeError(f"{where}: {text}")
+
+
+def _said_by(exc: BaseException) -> str:
+    """Return the text of an error; of one that is no `Exception`, the class says more."""
+    return text_of(exc) if isinstance(exc, Exception) else repr_of(exc)
 
 
 def large_payload(what: str, size: int) -> str:
@@ -228,15 +239,15 @@ def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:
 
 
 def _decode_error(
-    exc: Exception, data: bytes | memoryview, plan: Plan, label: str, where: str
+    exc: BaseException, data: bytes | memoryview, plan: Plan, label: str, where: str
 ) -> Exception:
     if isinstance(exc, MemoryError):
         return exc
     return DecodeError(f"{where}: cannot be read as {label}: {_why_unread(exc, data, plan)}")
 
 
-def _why_unread(exc: Exception, data: bytes | memoryview, plan: Plan) -> str:
-    text = str(exc)
+def _why_unread(exc: BaseException, data: bytes | memoryview, plan: Plan) -> str:
+    text = _said_by(exc)
     if isinstance(exc, RecursionError):
         text = "nested too deeply"
     elif isinstance(exc, msgspec.ValidationError):
@@ -245,6 +256,7 @@ def _why_unread(exc: Exception, data: bytes | memoryview, plan: Plan) -> str:
             plan.lift(_read_plain(data or b"null"))
         except Unfit as unfit:
             text = str(unfit)
-        except Exception:
-            text = str(exc)
+        except BaseException as raised:
+            pass_on_exit(raised)
+            text = text_of(exc)
     return text

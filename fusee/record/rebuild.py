@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.base.errors import DecodeError, StepFailed
+from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
 from fusee.record.plan import class_name
 from fusee.record.recorded import (
@@ -51,7 +52,8 @@ def decode_failure(data: bytes | memoryview) -> Exception:
         raise DecodeError(f"not a recorded failure: {exc}") from exc
     try:
         return _Rebuilder().rebuild(recorded)
-    except Exception:  # a class that fights back is as good as gone
+    except BaseException as raised:  # a class that fights back is as good as gone
+        pass_on_exit(raised)
         return _lost(recorded)
 
 

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
+from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.payload import Codec, codec_for, encode_error, register_classes, too_large
 from fusee.record.plan import Misfit, Unfit
@@ -242,7 +243,8 @@ class CallSignature:
                 raise self._mismatch(f"{param.codec.where}: {misfit}") from misfit
             except Unfit as unfit:
                 raise EncodeError(f"{param.codec.where}: {unfit}") from unfit
-            except Exception as exc:
+            except BaseException as exc:
+                pass_on_exit(exc)
                 raise encode_error(exc, param.codec.where) from exc
         return lowered
 
@@ -251,7 +253,8 @@ class CallSignature:
             return b""
         try:
             data = write(lowered)
-        except Exception as exc:
+        except BaseException as exc:
+            pass_on_exit(exc)
             raise encode_error(exc, f"arguments of {self.where}") from exc
         if len(data) > self._limit:
             raise too_large(len(data), self._limit, f"arguments of {self.where}")
@@ -260,8 +263,11 @@ class CallSignature:
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
             return self._safe(param, value, param.codec.plan.lower(value))
-        except Exception:  # A default that cannot be stored, and may be compared by identity.
-            return value
+        except (
+            BaseException
+        ) as raised:
+            pass_on_exit(raised)
+            return value  # A default that cannot be stored, and may be compared by identity.
 
     def _safe(self, param: _Param, value: Any, lowered: Any) -> Any:
         if type(value) in param.codec.plan.plain:
@@ -269,7 +275,10 @@ class CallSignature:
         if not param.annotated:
             try:
                 return copy.deepcopy(value)
-            except Exception:  # some objects refuse; the record has a copy in any case
+            except (
+                BaseException
+            ) as raised:  # some objects refuse; the record has a copy anyway
+                pass_on_exit(raised)
                 return param.codec.decode(write(lowered))
         try:
             return param.codec.decode(write(lowered))

@@ -13,6 +13,8 @@ from contextlib import suppress
 from traceback import print_exc
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.exits import pass_on_exit
+
 if TYPE_CHECKING:
     _Adapter = logging.LoggerAdapter[logging.Logger]
 else:
@@ -25,7 +27,8 @@ class _Unfailing(_Adapter):
         try:
             kwargs.setdefault("stacklevel", 2)  # Behind this frame is who logs.
             self.logger.log(level, msg, *args, **kwargs)
-        except Exception:
+        except BaseException as raised:
+            pass_on_exit(raised)
             if logging.raiseExceptions:
                 with suppress(Exception):  # There may be no stderr either.
                     print_exc()

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
-from fusee.base.exits import came_by_signal
+from fusee.base.exits import pass_on_exit
 from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
@@ -62,9 +62,8 @@ class Queries:
             value = self._ask(handler, args)
         except ReadOnlyViolation:
             raise
-        except (Exception, SystemExit) as error:
-            if isinstance(error, SystemExit) and came_by_signal(error):
-                raise
+        except BaseException as error:
+            pass_on_exit(error)
             raise QueryFailed(f"query {name!r} raised {repr_of(error)}") from error
         if self.spoiled:
             raise ReadOnlyViolation(

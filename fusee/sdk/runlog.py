@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.exits import pass_on_exit
 from fusee.record.recorded import repr_of
 from fusee.sdk.logs import logger
 
@@ -83,7 +84,8 @@ def _formatted(message: Any, args: Any) -> str:
         if len(args) == 1 and isinstance(args[0], dict):
             args = args[0]  # As logging has it: "%(name)s".
         return str(message % args if args else message)
-    except Exception as error:
+    except BaseException as error:
+        pass_on_exit(error)
         return f"{repr_of(message)} % {repr_of(args)}: {repr_of(error)}"
 
 
