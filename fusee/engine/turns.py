@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import DecodeError
 from fusee.engine import continuing, messages, steps
 from fusee.engine.appending import append_turn
 from fusee.engine.core import WARNING
+from fusee.engine.pairing import signal_arrival
 from fusee.engine.program import Arrival
 from fusee.engine.run import Held, Run, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
@@ -42,9 +42,6 @@ if TYPE_CHECKING:
 SIGNAL = Outcome.SIGNAL
 GRACE_US = 30_000_000
 """How long a returned run waits for effectful steps that nobody awaited."""
-
-UNFIT_TOLD_MAX = 10
-"""So many signals that do not fit are told of each time their run comes back into memory."""
 
 GRACE_POSITION = 0
 """Positions of operations start at 1; the timer of the grace has this one."""
@@ -157,7 +154,7 @@ def _deliver(core: Core, run: Run, program: Program) -> None:
     if not isinstance(item, str):
         arrival = item
     else:
-        found = _signal_arrival(core, run, program)
+        found = signal_arrival(core, run, program)
         if found is None:
             return
         arrival = found
@@ -197,39 +194,6 @@ def _ended_or_held(core: Core, run: Run, program: Program, arrival: Arrival) -> 
         machine.out.clear()
         run.inbox.appendleft(arrival)
     _after_turn(core, run, program)
-
-
-def _signal_arrival(core: Core, run: Run, program: Program) -> Arrival | None:
-    """Pair the oldest unread signal that somebody waits for with its oldest waiter."""
-    signals = run.signals
-    assert signals is not None
-    while True:
-        found = [
-            (unread[0].number, name, waiter)
-            for name, unread in signals.unread.items()
-            if unread and (waiter := signals.oldest_waiter(name, program.pending)) is not None
-        ]
-        if not found:
-            return None
-        number, name, waiter = min(found, key=lambda item: item[0])
-        if program.continued_at is not None:
-            if not signals.withheld:
-                signals.withheld = True
-                text = continuing.withheld_text(run, name, program.continued_at)
-                core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
-            return None  # The arguments of the next run are fixed: it is that one's (CN-6).
-        try:
-            value = waiter.read_signal(signals.unread[name][0].payload)
-            break
-        except DecodeError as error:
-            signals.set_aside(name)  # Whoever sent it must not stop the run (SG-7).
-            if len(signals.unfit) <= UNFIT_TOLD_MAX:
-                text = f"{run.key} leaves signal {number} unread, for it does not fit: {error}"
-                core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
-    signals.waiting[name].popleft()
-    steps.forget_arrived(core, run, waiter.position)
-    record = signals.take(name)
-    return Arrival(waiter.position, SIGNAL, record.payload, value, number=record.number)
 
 
 def _after_turn(core: Core, run: Run, program: Program) -> None:

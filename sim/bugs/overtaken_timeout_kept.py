@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "A wait that is given its signal leaves its timeout, which has fired, among what arrived."
 )
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.pairing"
 FRAGMENT = """\
     steps.forget_arrived(core, run, waiter.position)
 """
