@@ -74,6 +74,11 @@ class PendingOp(Protocol):
 class Wait(PendingOp, Protocol):
     """One that waits for a signal."""
 
+    @property
+    def codec(self) -> object:
+        """Stands for the type that it waits for: waits with the same one read the same signals."""
+        ...
+
     def read_signal(self, payload: bytes) -> Any:
         """Return what a signal brings. Raises `DecodeError`."""
         ...

@@ -88,6 +88,8 @@ class Signals:
         "count",
         "ids",
         "received",
+        "refused_by",
+        "told",
         "unfit",
         "unread",
         "unread_bytes",
@@ -101,7 +103,11 @@ class Signals:
         self.received: dict[int, SignalReceived] = {}
         self.unread: dict[str, deque[SignalReceived]] = {}
         self.unfit: list[SignalReceived] = []
-        """Unread too, but not what the code waits for: tried again when the run comes back."""
+        """Unread too, but not what the code waits for: kept for a wait of another type."""
+        self.refused_by: dict[str, set[object]] = {}
+        """By name, the codecs that can read none of `unfit`: their waits need not try again."""
+        self.told: set[int] = set()
+        """The signals of which the log has said that they do not fit."""
         self.unread_bytes = 0
         self.waiting: dict[str, deque[Wait]] = {}
         self.withheld = False
@@ -122,9 +128,20 @@ class Signals:
         self.unread_bytes -= len(record.payload)
         return record
 
-    def set_aside(self, name: str) -> None:
+    def set_aside(self, name: str, codecs: set[object]) -> None:
         """The oldest unread signal of a name is not of the type that the code waits for."""
         self.unfit.append(self._pop(name))
+        self.refused_by[name] = self.refused_by.get(name, codecs) & codecs
+
+    def add_waiter(self, wait: Wait) -> None:
+        """A wait begins. What was set aside is unread for it, as it is after a replay (J-7)."""
+        name = wait.name
+        self.waiting.setdefault(name, deque()).append(wait)
+        if name in self.refused_by and wait.codec not in self.refused_by[name]:
+            del self.refused_by[name]
+            older = [signal for signal in self.unfit if signal.name == name]
+            self.unfit = [signal for signal in self.unfit if signal.name != name]
+            self.unread.setdefault(name, deque()).extendleft(reversed(older))
 
     def _pop(self, name: str) -> SignalReceived:
         queue = self.unread[name]

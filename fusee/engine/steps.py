@@ -8,7 +8,6 @@ there (held, not loaded, draining) is recorded as completed and handed over late
 
 from __future__ import annotations
 
-from collections import deque
 from typing import TYPE_CHECKING, cast
 
 from fusee.base.errors import StepCancelled
@@ -42,7 +41,7 @@ def arm(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
         core.arm_timer(run, op.position, op.due_us)
     if op.kind is OpKind.WAIT:
         assert run.signals is not None, "a loaded run has its signals"
-        run.signals.waiting.setdefault(op.name, deque()).append(cast("Wait", op))
+        run.signals.add_waiter(cast("Wait", op))
         if run.signals.unread.get(op.name):
             run.inbox.append(op.name)
             core.queue(run)

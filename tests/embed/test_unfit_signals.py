@@ -35,3 +35,25 @@ async def test_a_signal_that_does_not_fit_stays_unread_and_stops_nobody(
         await run.signal(note, "b")
         assert await run.result() == ["a", "b"]
         assert (await run.describe()).unread_signals == {"note": 3}
+
+
+@pytest.mark.parametrize("is_early", [False, True])
+@in_loop
+async def test_a_signal_that_one_wait_cannot_read_goes_to_one_that_can(is_early: bool) -> None:
+    number = Signal[int]("note")
+
+    @workflow
+    async def retyped(ctx: Context) -> list[int]:
+        text = ctx.wait_for(note)
+        early = ctx.wait_for(number) if is_early else None
+        await text
+        first = await (ctx.wait_for(number) if early is None else early)
+        return [first, await ctx.wait_for(number), await ctx.wait_for(number)]
+
+    async with opened(retyped) as world:
+        run = await world.engine.start(retyped, "w")
+        for value in (1, 2, "a", 3):
+            await run.signal("note", value)
+        await world.settle()
+        assert (await run.describe()).unread_signals == {}
+        assert await run.result() == [1, 2, 3]
