@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from fusee.engine.run import Run
     from fusee.journal.machine import Machine
     from fusee.journal.texts import RunFacts
-    from fusee.sdk.continuation import Continuation
     from fusee.sdk.search import Described
 
 
@@ -113,14 +112,17 @@ def loader(
         def send(position: int, target_id: str, name: str, payload: bytes) -> None:
             stage(core, run, position, target_id, name, payload)
 
-        def begin_next(search: Described, continuation: Continuation) -> Started:
-            version = continuation.version or facts.version
+        def begin_next(
+            search: Described, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
+        ) -> Callable[[], Started]:
+            version = version or facts.version
             # Of a version that is not here the next run says so, and waits for it.
             code = registry.find(facts.workflow, version) or workflow
-            return Started(
+            payload = code.signature.check(args, kwargs)
+            return lambda: Started(
                 facts.workflow,
                 version,
-                code.signature.check(continuation.args, continuation.kwargs),
+                payload,
                 run.facts().request_id,
                 core.log.now_us(),
                 python,

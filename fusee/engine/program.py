@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgspec
 
 if TYPE_CHECKING:
-    from collections.abc import Sized
+    from collections.abc import Callable, Sized
 
     from fusee.engine.run import Run
     from fusee.journal.machine import Machine
@@ -49,8 +49,8 @@ class Ending(msgspec.Struct, frozen=True):
     """The same as the journal compares it: returned, or raised what."""
     hold: str = ""
     """Not an end: the run is held for this reason, as the workflow's definition asks."""
-    next_start: Started | None = None
-    """The run continues as a new one, which begins with this."""
+    next_start: Callable[[], Started] | None = None
+    """The run continues as a new one, which begins with what this returns when the run ends."""
 
     @property
     def text(self) -> str:

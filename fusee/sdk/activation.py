@@ -167,7 +167,7 @@ class Activation:
 
     def _returned(self, value: Any) -> Ending:
         if (site := self.continued_at) is not None:
-            return continuation.ending_of(value, site, self.pending.values(), self._begin_next)
+            return continuation.ending_of(value, site, self.pending.values())
         payload = self._workflow.signature.result_codec.encode(value)
         return Ending(Status.COMPLETED, payload, Called("returned", ""))
 
@@ -321,9 +321,10 @@ class Activation:
         """Return what the code has to return for the run to continue as a new one."""
         self._check_may_call("continue_as_new")
         continuation.check_nothing_pending(self.pending.values())
+        start = self._begin_next(args, kwargs, version)
         site = self.continued_at = self.machine.locate()
         continuation.tell_unseen(self._unseen, site, self.run_log.error)
-        return continuation.Continuation(args, kwargs, version, site, self.run_log.error)
+        return continuation.Continuation(start, site, self.run_log.error)
 
     # ------------------------------------------------------------ inside
 

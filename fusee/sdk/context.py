@@ -216,7 +216,8 @@ class Context:
 
         The next run has these arguments, an empty journal, new keys and the signals that nobody has
         read. Whoever waits for the result waits for the last run's. `version` is that of another
-        registered version of this workflow.
+        registered version of this workflow. The arguments are taken as they are now; if they do not
+        fit, this call raises.
 
         From this call on no wait of this run is given a signal, also not in a `finally`.
 

@@ -25,21 +25,13 @@ if TYPE_CHECKING:
 
 
 class Continuation:
-    """The arguments of the next run, and its version if it has another one."""
+    """The next run, with its arguments as they were at the call (CN-9)."""
 
-    __slots__ = ("_say", "args", "kwargs", "site", "version")
+    __slots__ = ("_say", "site", "start")
 
-    def __init__(
-        self,
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-        version: str | None,
-        site: str,
-        say: Callable[[str], None],
-    ) -> None:
-        self.args = args
-        self.kwargs = kwargs
-        self.version = version
+    def __init__(self, start: Callable[[], Started], site: str, say: Callable[[str], None]) -> None:
+        self.start = start
+        """Returns the record that begins the next run, when this one ends."""
         self.site = site
         """Where the code has made it."""
         self._say: Callable[[str], None] | None = say
@@ -53,8 +45,10 @@ class Continuation:
         self._say = None
 
 
-BeginNext = Callable[["Described", Continuation], "Started"]
-"""Returns the record that begins the next run. Raises what does not fit its signature.
+BeginNext = Callable[
+    ["Described", tuple[Any, ...], dict[str, Any], str | None], Callable[[], "Started"]
+]
+"""Encodes the arguments for a version, and returns `Continuation.start`. Raises what does not fit.
 
 It must not refer to the code of the run, which refers to it: what does is left to the garbage
 collector, which took a third of a busy engine's time.
@@ -107,12 +101,10 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Endi
     return Ending(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
-def ending_of(
-    value: Any, site: str, pending: Iterable[Any], begin_next: Callable[[Continuation], Started]
-) -> Ending:
+def ending_of(value: Any, site: str, pending: Iterable[Any]) -> Ending:
     """Return how a run ends whose code has made a continuation, at `site`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()
     check_nothing_pending(pending)
-    return Ending(Status.CONTINUED, b"", Called("returned", ""), next_start=begin_next(value))
+    return Ending(Status.CONTINUED, b"", Called("returned", ""), next_start=value.start)
