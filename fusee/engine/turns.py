@@ -299,7 +299,7 @@ def _may_close(core: Core, run: Run, program: Program) -> bool:
     if not run.finishing:
         run.finishing = True
         core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
-    if program.ending.status is not Status.COMPLETED:
+    if program.ending.status not in (Status.COMPLETED, Status.CONTINUED):
         for op in effects:
             if not op.cancel_requested:
                 op.cancel_requested = True

@@ -24,7 +24,7 @@ from __future__ import annotations
 import sys
 from asyncio import _get_running_loop, current_task
 from collections.abc import AsyncIterator, Awaitable, Iterator
-from contextvars import copy_context
+from contextvars import ContextVar, copy_context
 from functools import cache
 from gc import get_referents
 from sys import getrefcount
@@ -40,6 +40,9 @@ if TYPE_CHECKING:
 _PRUNE_FIRST = 16
 _CODE: Any = (Awaitable, AsyncIterator, Iterator)
 """What `await` and `async for` take, and what awaitables are made of."""
+
+CLOSING: ContextVar[bool] = ContextVar("closing")
+"""Set for what runs because the loop closes a generator: no other code can await that."""
 
 
 class AsyncGens:

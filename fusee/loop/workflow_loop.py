@@ -23,7 +23,7 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.exits import came_by_signal
-from fusee.loop.asyncgens import AsyncGens
+from fusee.loop.asyncgens import CLOSING, AsyncGens
 from fusee.loop.evict import EVICTED_CALLS_AGAIN, EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
@@ -303,6 +303,7 @@ class WorkflowLoop(IllegalCalls):
         if following is None:
             return False
         agen, context = following
+        context.run(CLOSING.set, True)
         self._closing = self.create_task(self._close_asyncgen(agen), context=context)
         self._closing.add_done_callback(self._close_next, context=context)
         return True

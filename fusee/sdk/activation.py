@@ -167,7 +167,7 @@ class Activation:
 
     def _returned(self, value: Any) -> Ending:
         if (site := self.continued_at) is not None:
-            return continuation.ending_of(value, site, self.pending.values())
+            return continuation.ending_of(value, site)
         payload = self._workflow.signature.result_codec.encode(value)
         return Ending(Status.COMPLETED, payload, Called("returned", ""))
 

@@ -222,7 +222,8 @@ class Context:
         From this call on no wait of this run is given a signal, also not in a `finally`.
 
         It must be returned: else an error is logged, and the run fails. Raises `PendingAtContinue`
-        while steps are under way that are not read-only.
+        while steps are under way that are neither read-only nor cancelled. For cancelled ones, and
+        those of a `finally` that runs later, the run waits as any that returns.
         """
         if version is not None:
             check_name(version, what="workflow version")

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.engine.program import Ending
 from fusee.journal.texts import Called
+from fusee.loop.asyncgens import CLOSING
 from fusee.record.kinds import OpKind, Status
 from fusee.record.recorded import repr_of
 
@@ -64,12 +65,16 @@ def _not_returned(site: str) -> str:
 
 
 def check_nothing_pending(pending: Iterable[Any]) -> None:
-    """Raise `PendingAtContinue` when steps with effects are under way: whose would they be?"""
-    names = [f"'{op.name}'" for op in pending if op.kind is OpKind.STEP and not op.read_only]
+    """Raise `PendingAtContinue` for steps with effects that the code could await (CN-5).
+
+    For the others the end of the run waits: the code may have no handle of them.
+    """
+    steps = (op for op in pending if op.kind is OpKind.STEP and not op.read_only)
+    names = [f"'{op.name}'" for op in steps if not (op.cancel_requested or CLOSING in op.variables)]
     if names:
         raise PendingAtContinue(
             f"the run cannot continue as a new one while steps of it are under way:"
-            f" {', '.join(names)}; await them first, cancelled ones by `await op.outcome()`",
+            f" {', '.join(names)}; await or cancel them first",
             [name.strip("'") for name in names],
         )
 
@@ -101,10 +106,9 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Endi
     return Ending(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
-def ending_of(value: Any, site: str, pending: Iterable[Any]) -> Ending:
+def ending_of(value: Any, site: str) -> Ending:
     """Return how a run ends whose code has made a continuation, at `site`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()
-    check_nothing_pending(pending)
     return Ending(Status.CONTINUED, b"", Called("returned", ""), next_start=value.start)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncIterator
+
+import pytest
 
 from fusee import Context, Signal, workflow
 from fusee.base.errors import PayloadMismatch
+from fusee.testing import Simulator
 from tests.support.aio import in_loop
 from tests.support.worlds import opened
 
@@ -39,3 +43,62 @@ async def test_arguments_that_do_not_fit_are_refused_at_the_call_and_the_run_goe
         run = await world.engine.start(wrong, "w")
         await run.signal(word, "a")
         assert await run.result() == "a"
+
+
+@pytest.mark.parametrize(
+    ("how", "takes_s", "expected"),
+    [
+        ("break", 5, ["released"]),
+        ("cancel", 5, ["released"]),
+        ("timeout", 5, []),
+        ("cancel", 3600, []),
+    ],
+)
+def test_the_end_waits_a_while_for_steps_that_the_code_cannot_await(
+    how: str, takes_s: int, expected: list[str]
+) -> None:
+    done: list[str] = []
+
+    async def release() -> None:
+        await asyncio.sleep(takes_s)
+        done.append("released")
+
+    @workflow
+    async def leaves(ctx: Context, is_first: bool) -> str:
+        async def pages() -> AsyncIterator[int]:
+            try:
+                yield 1
+            finally:
+                await asyncio.gather(ctx.step(release))
+
+        async def lease() -> None:
+            try:
+                await ctx.sleep("1d")
+            finally:
+                await ctx.step(release)
+
+        if not is_first:
+            return await ctx.wait_for(word)
+        if how == "break":
+            async for _ in pages():
+                break
+            await ctx.sleep("1s")
+        elif how == "cancel":
+            task = asyncio.create_task(lease())
+            await ctx.sleep("1s")
+            task.cancel()
+        else:
+            with pytest.raises(TimeoutError):
+                async with asyncio.timeout(1):
+                    await ctx.step(release)
+        return ctx.continue_as_new(False)
+
+    async def scenario(sim: Simulator) -> None:
+        run = await sim.engine.start(leaves, "w", True)
+        await run.signal(word, "a")
+        await sim.advance("2s")
+        await sim.crash()
+        assert await run.result() == "a"
+        assert sorted(set(done)) == expected
+
+    Simulator([leaves], seed=1).run(scenario)
