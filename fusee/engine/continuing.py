@@ -30,7 +30,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Sequence
+    from collections.abc import Collection, Container, Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.run import Finished, Run
@@ -41,13 +41,15 @@ _MARK_BYTES = 8
 _KNOWN_BYTES = 2 * _MARK_BYTES
 
 
-def go_on(core: Core, run: Run, started: Started) -> None:
+def go_on(core: Core, run: Run, started: Started, unseen: Collection[int]) -> None:
     """End a run and begin the one that continues it: one group, no gap and no overlap (CN-1)."""
     signals = run.signals
     assert signals is not None, "only a loaded run ends by itself"
     now_us = core.log.now_us()
-    left = signals.all_unread()
-    continues = Continues(now_us, run.first_ordinal, len(left), _known_after(run))
+    numbers = sorted({*unseen, *(signal.number for signal in signals.all_unread())})
+    left = [signals.received[number] for number in numbers]
+    known = _known_after(run, set(numbers))
+    continues = Continues(now_us, run.first_ordinal, len(left), known, tuple(sorted(unseen)))
     core.table.close(run, Status.CONTINUED)
     fresh = core.table.add(run.workflow_id, started)
     fresh.continues = continues
@@ -86,14 +88,15 @@ def missing_signals(
         return ()  # They come in order: the last one is behind all others.
     before = table.find(run.workflow_id, run.ordinal - 1)
     assert before is not None, "a run is kept until the next one has its signals (CN-3)"
-    left = _renumbered(unread_in(before))
+    left = _renumbered(unread_in(before, continues.unseen))
     assert len(left) == continues.unread, f"{run.key} was left {len(left)} signals"
     return [signal for signal in left if signal.number not in received]
 
 
-def unread_in(run: Run | Finished) -> list[SignalReceived]:
-    """Return the signals that no wait of a run has consumed, oldest first, by its journal."""
+def unread_in(run: Run | Finished, unseen: Collection[int]) -> list[SignalReceived]:
+    """Return the signals that a run has left, `unseen` among them, oldest first, by its journal."""
     received, consumed = signals_in(run)
+    consumed.difference_update(unseen)
     return [signal for number, signal in sorted(received.items()) if number not in consumed]
 
 
@@ -129,14 +132,13 @@ def _take_over(core: Core, run: Run, missing: Sequence[SignalReceived]) -> None:
 # ---------------------------------------------------------------- signals that come again
 
 
-def _known_after(run: Run) -> bytes:
+def _known_after(run: Run, unread: Container[int]) -> bytes:
     """Return what the next run has to know of signals that were read: the newest ones (SG-3).
 
     Those between runs need none: they are in one group with what sent them, and never come again.
     """
     signals = run.signals
     assert signals is not None
-    unread = {signal.number for signal in signals.all_unread()}
     read = [
         _mark(signal.signal_id.encode()) + _mark(signal.payload)
         for number, signal in signals.received.items()

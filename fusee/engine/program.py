@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgspec
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sized
+    from collections.abc import Callable, Collection, Sized
 
     from fusee.engine.run import Run
     from fusee.journal.machine import Machine
@@ -51,6 +51,8 @@ class Ending(msgspec.Struct, frozen=True):
     """Not an end: the run is held for this reason, as the workflow's definition asks."""
     next_start: Callable[[], Started] | None = None
     """The run continues as a new one, which begins with what this returns when the run ends."""
+    unseen: Collection[int] = ()
+    """The signals that move on though a wait has them (CN-8); tasks may still take some."""
 
     @property
     def text(self) -> str:

@@ -328,7 +328,7 @@ def close(core: Core, run: Run, program: Program) -> None:
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
-        continuing.go_on(core, run, ending.next_start())
+        continuing.go_on(core, run, ending.next_start(), ending.unseen)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_said())
     if ending.status is Status.FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:

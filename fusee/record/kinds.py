@@ -190,6 +190,8 @@ class Continues(Record, frozen=True, tag=11):
     unread: int = 0
     known: bytes = b""
     """What tells signals apart that the runs before have read: 16 bytes each, newest last."""
+    unseen: tuple[int, ...] = ()
+    """Those of `unread` that a wait of the run before was given, by their numbers there (CN-8)."""
 
 
 AnyRecord = (

@@ -79,7 +79,7 @@ class Activation:
         self._begin_next = partial(begin_next, self.search)
         self._stage = stage
         self.continued_at: str | None = None
-        self._unseen: dict[int, str] = {}
+        self._unseen = continuation.Unseen(self.run_log.error)
         self.draws = Draws(self, entropy, now_us)
         self.pending: dict[int, AnyOp] = {}
         """Operations without an outcome, by position."""
@@ -167,7 +167,7 @@ class Activation:
 
     def _returned(self, value: Any) -> Ending:
         if (site := self.continued_at) is not None:
-            return continuation.ending_of(value, site)
+            return continuation.ending_of(value, site, self._unseen)
         payload = self._workflow.signature.result_codec.encode(value)
         return Ending(Status.COMPLETED, payload, Called("returned", ""))
 
@@ -322,8 +322,7 @@ class Activation:
         self._check_may_call("continue_as_new")
         continuation.check_nothing_pending(self.pending.values())
         start = self._begin_next(args, kwargs, version)
-        site = self.continued_at = self.machine.locate()
-        continuation.tell_unseen(self._unseen, site, self.run_log.error)
+        site = self.continued_at = self._unseen.site = self.machine.locate()
         return continuation.Continuation(start, site, self.run_log.error)
 
     # ------------------------------------------------------------ inside

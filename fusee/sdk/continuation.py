@@ -79,16 +79,29 @@ def check_nothing_pending(pending: Iterable[Any]) -> None:
         )
 
 
-def tell_unseen(unseen: dict[int, str], site: str, say: Callable[[str], None]) -> None:
-    """Say which waits have signals that the code has never looked at (CN-8)."""
-    if unseen:
-        names = ", ".join(f"'{name}'" for name in dict.fromkeys(unseen.values()))
-        say(
-            f"ctx.continue_as_new(...) at {site} leaves signals behind that waits were given and"
-            f" nobody has looked at: {names}; take the result of a ctx.wait_for(...) that is done"
-            " into the arguments"
-        )
-        unseen.clear()
+class Unseen:
+    """The signals that waits were given and that the code has not looked at (CN-8)."""
+
+    __slots__ = ("_say", "numbers", "site")
+
+    def __init__(self, say: Callable[[str], None]) -> None:
+        self._say = say
+        self.numbers: set[int] = set()
+        self.site: str | None = None
+        """Where the code has fixed the arguments of the next run, once it has."""
+
+    def look(self, number: int, name: str, *, takes: bool) -> None:
+        """The code takes the value of a wait, or only asks whether it is done."""
+        if number not in self.numbers:
+            return
+        if self.site is not None:
+            if not takes:
+                return  # Who cleans up asks so; the answer can reach no next run.
+            self._say(
+                f"signal '{name}' is taken from its wait after ctx.continue_as_new(...) at"
+                f" {self.site}: it is neither in the arguments nor left to the next run"
+            )
+        self.numbers.remove(number)
 
 
 def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Ending | None:
@@ -106,9 +119,10 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Endi
     return Ending(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
-def ending_of(value: Any, site: str) -> Ending:
+def ending_of(value: Any, site: str, unseen: Unseen) -> Ending:
     """Return how a run ends whose code has made a continuation, at `site`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()
-    return Ending(Status.CONTINUED, b"", Called("returned", ""), next_start=value.start)
+    called = Called("returned", "")
+    return Ending(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)

@@ -17,6 +17,7 @@ from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import decode_failure
 from fusee.record.kinds import OpKind, Outcome
 from fusee.record.payload import Codec
+from fusee.sdk.continuation import Unseen
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepSpec
 
@@ -158,31 +159,38 @@ class Op(WorkflowFuture[T]):
 
 
 class WaitOp(Op[T]):
-    """A wait for a signal. It is in `unseen` while it has one that nobody has looked at (CN-8)."""
+    """A wait for a signal. `unseen` has its signal while nobody has looked at it (CN-8)."""
 
-    __slots__ = ("unseen",)
+    __slots__ = ("_signal", "unseen")
 
-    unseen: dict[int, str]
+    unseen: Unseen
+    _signal: int
 
     def arrive(self, arrival: Arrival) -> None:
         """The wait is over."""
         is_awaited = bool(cast("Any", self)._callbacks)
         super().arrive(arrival)
         if arrival.outcome is Outcome.SIGNAL and not is_awaited:
-            self.unseen[self.position] = self.name
+            self._signal = arrival.number
+            self.unseen.numbers.add(arrival.number)
+
+    def _look(self, *, takes: bool) -> None:
+        # Only in a turn: what a query handler looks at no replay knows of (J-7).
+        if self.unseen.numbers and self.owner.loop.turning_in:
+            self.unseen.look(getattr(self, "_signal", 0), self.name, takes=takes)
 
     def done(self) -> bool:
         """Whether the wait is over: of a signal without a value there is no more to see."""
-        self.unseen.pop(self.position, None)
+        self._look(takes=False)
         return super().done()
 
     def result(self) -> T:
         """Return what the signal has brought."""
-        self.unseen.pop(self.position, None)
+        self._look(takes=True)
         return super().result()
 
     def __await__(self) -> Generator[Any, None, T]:
-        self.unseen.pop(self.position, None)
+        self._look(takes=True)
         return super().__await__()
 
 

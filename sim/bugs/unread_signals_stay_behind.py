@@ -1,6 +1,6 @@
 DESCRIPTION = "A run that continues as a new one keeps the signals that it has not read."
 MODULE = "fusee.engine.continuing"
-FRAGMENT = "    left = signals.all_unread()"
+FRAGMENT = "    left = [signals.received[number] for number in numbers]"
 INSTEAD = "    left: list[SignalReceived] = []"
 LEVEL = "full"
 SCENARIO = "runs_continue_without_a_gap"

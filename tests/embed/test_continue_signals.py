@@ -107,27 +107,3 @@ async def test_code_that_goes_on_behind_the_call_is_told_why_it_gets_no_signal(c
         await world.settle()
 
     assert "signal 'number', which it waits for, and all others are left" in caplog.text
-
-
-@pytest.mark.parametrize("look", ["never", "await", "done", "result"])
-@in_loop
-async def test_a_signal_in_a_wait_that_nobody_has_looked_at_is_told_of(look, caplog) -> None:
-    @workflow
-    async def ahead(ctx: Context, is_last: bool) -> None:
-        if is_last:
-            return None
-        early = ctx.wait_for(number)
-        await ctx.wait_for(stop)
-        if look == "await":
-            await early
-        elif look != "never":
-            getattr(early, look)()
-        return ctx.continue_as_new(True)
-
-    async with opened(ahead) as world:
-        run = await world.engine.start(ahead, "w", False)
-        await run.signal(number, 1)
-        await run.signal(stop)
-        await run.result()
-
-    assert ("nobody has looked at: 'number'" in caplog.text) == (look == "never")

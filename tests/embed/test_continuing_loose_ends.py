@@ -5,12 +5,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 
+import msgspec
 import pytest
 
-from fusee import Context, Signal, workflow
+from fusee import Context, Query, Signal, workflow
 from fusee.base.errors import PayloadMismatch
+from fusee.embed.engine import Engine
+from fusee.record.group import decode_records
+from fusee.record.kinds import Continues
 from fusee.testing import Simulator
 from tests.support.aio import in_loop
+from tests.support.prefixes import crash_at_every_point
 from tests.support.worlds import opened
 
 word: Signal[str] = Signal[str]("word")
@@ -102,3 +107,58 @@ def test_the_end_waits_a_while_for_steps_that_the_code_cannot_await(
         assert sorted(set(done)) == expected
 
     Simulator([leaves], seed=1).run(scenario)
+
+
+stop: Signal[None] = Signal[None]("stop")
+peek: Query[None, bool] = Query[None, bool]("peek")
+
+
+@workflow
+async def ahead(ctx: Context, look: str) -> list[str]:
+    if not look:
+        return [await ctx.wait_for(word), await ctx.wait_for(word)]
+    early = ctx.wait_for(word)
+    ctx.on_query(peek)(early.done)
+    await ctx.wait_for(stop)
+    if look == "await":
+        await early
+    elif look in ("done", "result"):
+        getattr(early, look)()
+    try:
+        return ctx.continue_as_new("")
+    finally:
+        if look.startswith("late "):
+            getattr(early, look.removeprefix("late "))()
+
+
+@pytest.mark.parametrize("look", ["never", "late done", "await", "done", "result", "late result"])
+@in_loop
+async def test_a_signal_in_a_wait_moves_on_unless_the_code_has_looked_at_it(
+    look: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with opened(ahead) as world:
+        run = await world.engine.start(ahead, "w", look)
+        for text in "abc":
+            await run.signal(word, text)
+        await world.settle()
+        assert await run.query(peek), "which is no look of the code"
+        await run.signal(stop)
+        assert await run.result() == list("ab" if look in ("never", "late done") else "bc")
+    assert ("is taken from its wait after" in caplog.text) == (look == "late result")
+
+
+@in_loop
+async def test_a_signal_that_nobody_has_looked_at_moves_on_through_any_crash() -> None:
+    async def scenario(engine: Engine) -> list[str]:
+        run = await engine.options(request_id="r").start(ahead, "w", "never")
+        for text in "abc":
+            await run.signal(word, text, signal_id=text)
+        await run.signal(stop, signal_id="stop")
+        return await run.result()
+
+    assert (await crash_at_every_point([ahead], scenario)).result == ["a", "b"]
+
+
+def test_a_record_from_before_unseen_signals_moved_on_is_still_read() -> None:
+    old = msgspec.msgpack.encode([[11, 5, 1, 2, b""]])
+    assert list(decode_records(old)) == [Continues(5, 1, 2, b"", ())]

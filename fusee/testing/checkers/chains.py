@@ -55,7 +55,7 @@ def broken_chains(facts: Facts) -> Iterator[str]:
         if not any(key in facts.scheduled for key in calls):
             continue  # Its code may not have begun: then signals may still be on their way.
         workflow_id, _, ordinal = run.rpartition("/")
-        left = facts.unread(f"{workflow_id}/{int(ordinal) - 1}")
+        left = facts.unread(f"{workflow_id}/{int(ordinal) - 1}", continues.unseen)
         has = [facts.signal_ids[run].get(n) for n in range(1, continues.unread + 1)]
         if has != left:
             yield f"{run} began with the signals {has}, and the run before had left {left}"

@@ -146,9 +146,10 @@ class Facts:
             self.contradictions.append(f"{run}: signal {number} was read before {unread[0]}")
         unread.remove(number)
 
-    def unread(self, run: str) -> list[str]:
-        """Return the ids of the signals that no wait of a run was given, oldest first."""
-        numbers = sorted(number for queue in self._unread[run].values() for number in queue)
+    def unread(self, run: str, unseen: tuple[int, ...] = ()) -> list[str]:
+        """Return the ids of the signals that no wait was given, and of `unseen`, oldest first."""
+        queues = (*self._unread[run].values(), unseen)
+        numbers = sorted(number for queue in queues for number in queue)
         return [self.signal_ids[run][number] for number in numbers]
 
     def _deletes(self, run: str) -> None:
