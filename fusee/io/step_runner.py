@@ -25,6 +25,7 @@ from fusee.base.errors import (
     StepCancelled,
     StepTimeout,
 )
+from fusee.base.exceptions import add_note
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.engine.commitlog import CommitLog, Pressure
 from fusee.engine.program import Arrival
@@ -318,9 +319,10 @@ class StepRunner:
         try:
             payload, value = op.codec.roundtrip(value)
         except (EncodeError, PayloadTooLarge, MemoryError) as error:
-            error.add_note(
+            add_note(
+                error,
                 f"step '{op.name}' ran and its effects happened; only its result could not be "
-                "recorded, so it is not run again"
+                "recorded, so it is not run again",
             )
             self._finish(attempt, error)
             return

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import EngineStopped, RetriesExhausted
+from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.engine.program import Arrival
@@ -33,7 +34,7 @@ def failed_attempt(
     except BaseException as broken:  # `when=` is the user's code.
         pass_on_exit(broken)
         asked = f"asked about {repr_of(error)}"
-        broken.add_note(f"raised by Retry(when=...) of step '{op.name}', {asked}")
+        add_note(broken, f"raised by Retry(when=...) of step '{op.name}', {asked}")
         return failure(op.position, attempt, broken)
     if verdict.delay_s is not None:
         due_us = min(now_us + int(verdict.delay_s * 1e6), LATEST_US)

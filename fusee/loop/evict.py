@@ -166,7 +166,7 @@ def _free_frames(error: BaseException) -> None:
     while todo:
         current = todo.pop()
         clear_frames(current.__traceback__)
-        current.__traceback__ = None
+        BaseException.with_traceback(current, None)  # Its class may be frozen (UC-2).
         related: list[BaseException | None] = [current.__context__, current.__cause__]
         if isinstance(current, BaseExceptionGroup):
             related.extend(cast("BaseExceptionGroup[BaseException]", current).exceptions)

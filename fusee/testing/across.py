@@ -15,6 +15,7 @@ import inspect
 import os
 from typing import TYPE_CHECKING, Any, ParamSpec
 
+from fusee.base.exceptions import add_note
 from fusee.testing import chosen
 from fusee.testing.seeds import number
 
@@ -53,7 +54,7 @@ def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., No
                 try:
                     test(*args, seed=seed, **kwargs)
                 except BaseException as error:  # What `pytest.fail` raises is no Exception.
-                    error.add_note(_how_to_repeat(test, seed, index, len(given)))
+                    add_note(error, _how_to_repeat(test, seed, index, len(given)))
                     raise
 
         others = [p for name, p in signature.parameters.items() if name != "seed"]

@@ -18,6 +18,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from fusee.base.errors import PayloadError
+from fusee.base.exceptions import add_note
 from fusee.engine.views import text_of
 from fusee.sdk.current import current_step
 from fusee.sdk.step import spec_of
@@ -164,7 +165,7 @@ class _Arrived:
         """Log what was raised, as the test's class; raise it as the caller's, if that differs."""
         stub, call = self._stub, self.call
         if stub is not None and self.process.is_alive and stub.fails_test(error, self._given):
-            error.add_note(f"raised by the stub of {call.step!r}, called with key {call.key}")
+            add_note(error, f"raised by the stub of {call.step!r}, called with key {call.key}")
             self.process.world.scheduler.interrupt(error)
             raise PowerLost from None  # The world ends here; no workflow is to hear why.
         if not isinstance(error, Exception):

@@ -19,6 +19,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 from fusee.base.durations import to_us
+from fusee.base.exceptions import add_note
 from fusee.embed.programs import Registry
 from fusee.record.payload import forget_codecs
 from fusee.sdk.retry import Duration
@@ -203,7 +204,7 @@ class Simulator:
             why = report.why_given_up(self.world, end.error, end.waits)
             raise AssertionError(f"{why}\n\n{end.repeat}") from None
         if end.error is not None:
-            end.error.add_note(end.repeat)
+            add_note(end.error, end.repeat)
             raise end.error
         return cast("R", result)
 
@@ -223,7 +224,7 @@ class Simulator:
         except BaseException as raised:
             error = raised  # Not handled here: runs that unwind would clear its traceback.
         if error is not None and not isinstance(error, Exception):  # `pytest.fail`, a time limit.
-            error.add_note(report.how_to_repeat(world))
+            add_note(error, report.how_to_repeat(world))
             world.abandon()
             raise error
         held, waits = self._idle.held or report.held_runs(world.process), ""

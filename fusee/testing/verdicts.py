@@ -10,6 +10,7 @@ import asyncio
 import inspect
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from fusee.base.exceptions import add_note
 from fusee.testing.device import PowerLost
 from fusee.testing.outcome import Stuck
 
@@ -51,7 +52,7 @@ def with_unheard(
     if unheard is None:
         return error
     if error is None or isinstance(error, Stuck):  # It may wait for what that task was to do.
-        unheard.add_note("raised in a task of the scenario that nobody awaited")
+        add_note(unheard, "raised in a task of the scenario that nobody awaited")
         return unheard
-    error.add_note(f"a task of the scenario that nobody awaited had raised {unheard!r}")
+    add_note(error, f"a task of the scenario that nobody awaited had raised {unheard!r}")
     return error

@@ -1,0 +1,53 @@
+"""An exception that refuses assignment is an exception like any other (UC-2)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import fusee
+from fusee import Context, Retry
+from fusee.testing import Faults, Simulator
+
+
+@dataclass(frozen=True)
+class Frozen(Exception):
+    code: int
+
+
+def outcome(flow: fusee.Workflow[[], int]) -> int:
+    async def scenario(sim: Simulator) -> int:
+        return await (await sim.engine.start(flow, "a")).result()
+
+    return Simulator([flow], seed=1, faults=Faults(evict=1.0)).run(scenario)
+
+
+def test_a_run_leaves_memory_while_it_handles_a_frozen_error() -> None:
+    @fusee.workflow
+    async def handles(ctx: Context) -> int:
+        try:
+            raise Frozen(1)
+        except Frozen as error:
+            await ctx.sleep("1d")
+            return error.code
+
+    assert outcome(handles) == 1
+
+
+async def refused() -> None:
+    raise Frozen(2)
+
+
+def undecided(error: BaseException) -> bool:
+    raise Frozen(3)
+
+
+def test_a_frozen_error_of_a_retry_condition_fails_only_its_step() -> None:
+    @fusee.workflow
+    async def asks(ctx: Context) -> int:
+        try:
+            await ctx.options(retry=Retry(2, when=undecided)).step(refused)
+        except Exception:
+            return 1
+        return 0
+
+    assert outcome(asks) == 1
