@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.base.errors import DecodeError, StepFailed
+from fusee.base.exceptions import add_note, assign
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
 from fusee.record.plan import class_name
@@ -69,10 +70,10 @@ class _Rebuilder:
         exc = self._instance(node, args)
         self._done[node.number] = exc
         if node.cause is not None:
-            exc.__cause__ = self.rebuild(node.cause)
+            assign(exc, "__cause__", self.rebuild(node.cause))
         if node.context is not None:
-            exc.__context__ = self.rebuild(node.context)
-        exc.__suppress_context__ = node.suppress
+            assign(exc, "__context__", self.rebuild(node.context))
+        assign(exc, "__suppress_context__", node.suppress)
         for name, item in node.state.items():
             self._set(exc, name, item)
         self._tell(exc, node)
@@ -105,7 +106,7 @@ class _Rebuilder:
                 pass
         group = ExceptionGroup(message, children)
         if node.type not in ("builtins:ExceptionGroup", "builtins:BaseExceptionGroup"):
-            group.add_note(f"Recorded class: {node.type}")
+            add_note(group, f"Recorded class: {node.type}")
         return group
 
     def _item(self, item: Any) -> Any:
@@ -136,12 +137,12 @@ class _Rebuilder:
 
     def _tell(self, exc: Exception, node: Recorded) -> None:
         for note in node.notes:
-            exc.add_note(note)
+            add_note(exc, note)
         said = text_of(exc)
         if said != node.text and cut(said, ERROR_TEXT_BYTES_MAX) != node.text:
-            exc.add_note(TEXT_MARK + node.text)
+            add_note(exc, TEXT_MARK + node.text)
         if node.traceback:
-            exc.add_note(TRACEBACK_MARK + node.traceback)
+            add_note(exc, TRACEBACK_MARK + node.traceback)
 
 
 def _lost(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
@@ -153,7 +154,8 @@ def _lost(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
     lost = _bare(_stand_in(tuple(found)), (node.text,))
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)
-    lost.type, lost.message = node.type, node.text
+    assign(lost, "type", node.type)
+    assign(lost, "message", node.text)
     lost.__dict__[BASES_ATTRIBUTE] = tuple(node.bases)
     return lost
 
@@ -187,7 +189,7 @@ def _bare(cls: type[Exception], args: tuple[Any, ...]) -> Exception | None:
         try:
             exc: Any = cast("Any", maker).__new__(cls, *args)
             if type(exc) is cls:
-                exc.args = args
+                assign(exc, "args", args)
                 return exc
         except BaseException:
             continue

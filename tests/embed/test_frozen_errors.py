@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import fusee
 from fusee import Context, Retry
+from fusee.record.failure import decode_failure, encode_failure
 from fusee.testing import Faults, Simulator
 
 
@@ -51,3 +52,27 @@ def test_a_frozen_error_of_a_retry_condition_fails_only_its_step() -> None:
         return 0
 
     assert outcome(asks) == 1
+
+
+def test_the_frozen_error_of_a_step_is_caught_by_its_class() -> None:
+    @fusee.workflow
+    async def catches(ctx: Context) -> int:
+        try:
+            await ctx.step(refused)
+        except Frozen as error:
+            await ctx.sleep("1d")
+            return error.code
+        return 0
+
+    assert outcome(catches) == 2
+
+
+@dataclass(frozen=True)
+class Told(Exception):
+    message: str
+
+
+def test_a_lost_class_is_caught_by_its_frozen_base() -> None:
+    class Local(Told): ...
+
+    assert isinstance(decode_failure(encode_failure(Local("no"))), Told)
