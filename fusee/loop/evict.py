@@ -23,7 +23,7 @@ from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.exits import came_by_signal
-from fusee.loop.tasks import WorkflowTask
+from fusee.loop.tasks import WorkflowFuture, WorkflowTask, set_exception
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -38,8 +38,6 @@ EVICTED_CALLS_AGAIN = 10
 """And after the first one that was parked: a run that swallows everything costs milliseconds."""
 CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
-
-_set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 
 
 class Evicted(BaseException):
@@ -102,7 +100,10 @@ def _evict_leaves(pending: Iterable[WorkflowTask[Any]]) -> None:
         leaf = _leaf(task)
         if leaf is None or leaf.done() or isinstance(leaf, asyncio.Task):
             continue
-        leaf.set_exception(Evicted())
+        if isinstance(leaf, WorkflowFuture):
+            set_exception(leaf, Evicted())
+        else:
+            leaf.set_exception(Evicted())
         leaf.exception()
 
 
@@ -139,7 +140,7 @@ def _finish_if_not_started(task: WorkflowTask[Any]) -> None:
         coro.close()
         # Task forbids set_exception so that nobody completes a task but its coroutine, which is
         # closed here. Its first step is still queued and finds the task done.
-        _set_exception(task, Evicted())
+        set_exception(task, Evicted())
 
 
 async def _throw(agen: AsyncGeneratorType[Any, Any]) -> None:

@@ -27,6 +27,10 @@ T = TypeVar("T")
 _future_init: Any = asyncio.Future.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 """Called directly: `super()` costs a tenth of the constructor on 3.11."""
 
+set_result: Any = asyncio.Future.set_result  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
+set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
+"""How we complete a task or an operation, whose own methods refuse it to the code."""
+
 
 class WorkflowFuture(asyncio.Future[T]):
     """A future of a run."""

@@ -1,7 +1,7 @@
 """The event loop of one run. It has no clock, no selector and no thread: the engine turns it.
 
     engine, in a callback of the host's loop
-      op.set_result(outcome)      exactly one outcome becomes visible
+      set_result(op, outcome)     exactly one outcome becomes visible
       loop.run_until_idle()       one turn: callbacks run first in, first out, until none is ready
       ...the next turn
 

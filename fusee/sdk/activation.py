@@ -19,6 +19,7 @@ from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import GONE
+from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import encode_failure
 from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
@@ -119,7 +120,7 @@ class Activation:
             and isinstance(op, Op)
             and not op.cancel_requested
         ):
-            op.set_result(value)
+            set_result(op, value)
         elif not self._arrive(op, arrival):
             return
         self._turn()
@@ -310,7 +311,7 @@ class Activation:
             recorded = Completed(position, outcome, self.machine.now_us, failure)
             self.machine.out.append(recorded)
         if recorded.outcome == Outcome.VALUE:
-            op.set_result(None)
+            set_result(op, None)
         else:
             op.arrive(Arrival(position, Outcome.FAILURE, recorded.payload))
         return op

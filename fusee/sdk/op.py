@@ -12,7 +12,7 @@ from typing import Any, Protocol, TypeVar, cast
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.engine.program import UNDECODED, Arrival
 from fusee.journal.texts import operation_text
-from fusee.loop.tasks import WorkflowFuture
+from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import decode_failure
 from fusee.record.kinds import OpKind, Outcome
@@ -98,6 +98,17 @@ class Op(WorkflowFuture[T]):
         self.owner.op_cancelled(self)
         return True
 
+    def set_result(self, result: object, /) -> None:
+        """Refuse, as a task does: the real outcome is still to come."""
+        raise RuntimeError(
+            f"{operation_text(self.kind, self.name)} cannot be completed by hand: cancel it, or"
+            " wait for a future of your own, from `asyncio.get_running_loop().create_future()`"
+        )
+
+    def set_exception(self, exception: object, /) -> None:
+        """Refuse, as `set_result` does."""
+        self.set_result(exception)
+
     def read_signal(self, payload: bytes) -> Any:
         """Return what a signal brings. Raises `DecodeError`."""
         assert self.codec is not None, "a wait knows the type of its signal"
@@ -106,7 +117,7 @@ class Op(WorkflowFuture[T]):
     def yielded(self) -> None:
         """A sleep of no time is over, unless the code has cancelled it."""
         if not self.done():
-            self.set_result(cast("Any", None))
+            set_result(self, None)
 
     async def outcome(self) -> T:
         """Return what a cancelled effectful step really did: its value, or its exception.
@@ -135,9 +146,9 @@ class Op(WorkflowFuture[T]):
         failed, value = self._read(arrival)
         if not self.cancelled():
             if failed:
-                self.set_exception(value)
+                set_exception(self, value)
             else:
-                self.set_result(value)
+                set_result(self, value)
             return
         self._late = (failed, value)
         for waiter in self._waiters:
