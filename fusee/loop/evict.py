@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 
 ROUNDS_MAX = 100
 EVICTED_CALLS_MAX = 1_000
-"""Calls on ctx that raise Evicted before one is parked instead, to get out of an endless loop."""
+"""Calls on ctx that raise Evicted before they are parked instead, to get out of an endless loop."""
 EVICTED_CALLS_AGAIN = 10
-"""And after the first one that was parked: a run that swallows everything costs milliseconds."""
+"""And in each callback after that: a run that swallows everything costs milliseconds."""
 CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
 
@@ -119,6 +119,8 @@ def _run(loop: WorkflowLoop, limit: int) -> bool:
             handle = ready.popleft()
             if handle.callback is None:
                 continue
+            # Only here: the way to an await may lead through any number of calls.
+            loop.patience = max(loop.patience, EVICTED_CALLS_AGAIN)
             try:
                 handle.context.run(handle.callback, *handle.args)
             except KeyboardInterrupt:

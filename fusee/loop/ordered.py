@@ -24,6 +24,7 @@ from asyncio import _get_running_loop
 from typing import TYPE_CHECKING, Any
 
 from fusee.loop.ordered_set import OrderedSet
+from fusee.loop.tasks import Parked
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
@@ -52,6 +53,8 @@ class _GatheringFuture(_PlainGatheringFuture):  # type: ignore[misc]
 
 def _gathering_future(children: Any, *, loop: asyncio.AbstractEventLoop) -> object:
     if isinstance(loop, WorkflowLoop):
+        if loop.evicting and not loop.has_patience():
+            return Parked(loop)  # Over tasks that have unwound, `gather` would never suspend.
         return _GatheringFuture(children, loop=loop)
     return _PlainGatheringFuture(children, loop=loop)
 

@@ -51,6 +51,26 @@ class WorkflowFuture(asyncio.Future[T]):
         return super().cancel(msg)
 
 
+class Parked(WorkflowFuture[Any]):
+    """Stands for the task or the gathering of code that does not unwind: only `Evicted` ends it."""
+
+    _cancel_requested = False
+    """`gather` looks at it."""
+
+    def set_result(self, result: object, /) -> None:
+        """Stay pending: who awaits this must give the thread back."""
+
+    def set_exception(self, exception: object, /) -> None:
+        """Stay pending."""
+
+    def get_name(self) -> str:
+        """Return a name, as a task does."""
+        return f"Task-{self.number}"
+
+    def set_name(self, value: object, /) -> None:
+        """Take a name, as a task does; nobody hears of it."""
+
+
 class WorkflowTask(asyncio.Task[T]):
     """A task of a run. Its default name counts within the run, not within the process."""
 

@@ -20,14 +20,14 @@ from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop
 from collections import deque
 from contextvars import copy_context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import CLOSING, AsyncGens
-from fusee.loop.evict import EVICTED_CALLS_AGAIN, EVICTED_CALLS_MAX, Evicted, leak, unwind
+from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
-from fusee.loop.tasks import WorkflowFuture, WorkflowTask
+from fusee.loop.tasks import Parked, WorkflowFuture, WorkflowTask
 from fusee.loop.timer_names import timer_name
 from fusee.record.recorded import repr_of
 
@@ -69,7 +69,8 @@ class WorkflowLoop(IllegalCalls):
         self._tasks_prune_at = _TASKS_PRUNE_FIRST
         self.errors: list[dict[str, Any]] = []
         """Errors nobody awaits, as asyncio describes them; `take_errors` empties it."""
-        self._evicted_calls = 0
+        self.patience = EVICTED_CALLS_MAX
+        """Calls that are left until code that is to unwind counts as an endless loop."""
         self._closed = False
 
     # ---------------------------------------------------------------- turning
@@ -212,7 +213,7 @@ class WorkflowLoop(IllegalCalls):
             coro.close()
             if self._closed:
                 raise RuntimeError("a task for a run that has ended")
-            raise Evicted
+            return cast("WorkflowTask[T]", self.evicted_call())
         task = WorkflowTask(coro, self, None if name is None else str(name), context)
         tasks = self.tasks
         if len(tasks) >= self._tasks_prune_at:
@@ -344,13 +345,16 @@ class WorkflowLoop(IllegalCalls):
         """Do what every call on ctx must do while `evicting`: raise Evicted.
 
         Code that catches it and calls again for ever gets a future that never completes instead.
+        The call must then succeed without an effect, so that the code comes to an await.
         """
-        self._evicted_calls += 1
-        if self._evicted_calls < EVICTED_CALLS_MAX:
+        if self.has_patience():
             raise Evicted
-        # It is such a loop. The next rounds need not find out again at the same price.
-        self._evicted_calls -= EVICTED_CALLS_AGAIN
-        return WorkflowFuture(self)
+        return Parked(self)
+
+    def has_patience(self) -> bool:
+        """Count a call of code that is to unwind; False from too many on, until it is suspended."""
+        self.patience -= 1
+        return self.patience > 0
 
     def close(self) -> None:
         """End the run's loop after its last turn; tasks that are left unwind as in `evict`."""

@@ -363,15 +363,15 @@ class Activation:
             raise Evicted
         return position
 
-    def check_may_record(self, what: str) -> None:
-        """Raise unless an operation that is over at once can be numbered now."""
+    def check_may_record(self, what: str) -> bool:
+        """Do as `_check_may_call`; return False where the call is to succeed without an effect."""
         self._check_may_call(what)
-        if self.loop.evicting or self.machine.mismatch is not None:
-            raise Evicted
+        return not self.loop.evicting and self.machine.mismatch is None
 
-    def draw(self, op: OpKind, fresh: bytes) -> bytes:
-        """Number a drawn value; return it, or on replay the recorded one."""
-        self.check_may_record(operation_text(op, ""))
+    def draw(self, op: OpKind, fresh: bytes) -> bytes | None:
+        """Number a drawn value; return it, or on replay the recorded one. None: not numbered."""
+        if not self.check_may_record(operation_text(op, "")):
+            return None
         value = self.machine.draw(op, fresh)
         if value is None:
             raise Evicted

@@ -16,12 +16,12 @@ class Drawer(Protocol):
 
     machine: Machine
 
-    def draw(self, op: OpKind, fresh: bytes) -> bytes:
-        """Number a drawn value; return it, or on replay the recorded one."""
+    def draw(self, op: OpKind, fresh: bytes) -> bytes | None:
+        """Number a drawn value; return it, or on replay the recorded one. None: not numbered."""
         ...
 
-    def check_may_record(self, what: str) -> None:
-        """Raise unless code of the run is running and may have effects."""
+    def check_may_record(self, what: str) -> bool:
+        """Raise unless code of the run is running; False: it is to have no effects."""
         ...
 
 
@@ -67,14 +67,17 @@ class Draws:
 
     def _draw(self, op: OpKind, fresh: bytes) -> bytes:
         assert self._run is not None, "a run that left memory has no context to draw from"
-        return self._run.draw(op, fresh)
+        return self._run.draw(op, fresh) or fresh
 
     def now_us(self) -> int:
         """Return group time, never behind the last time this run saw."""
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
         fresh = max(self._clock_us(), machine.now_us)
-        value = int.from_bytes(self._draw(OpKind.NOW, fresh.to_bytes(8, "big")), "big")
+        drawn = self._run.draw(OpKind.NOW, fresh.to_bytes(8, "big"))
+        if drawn is None:
+            return fresh
+        value = int.from_bytes(drawn, "big")
         machine.now_us = max(machine.now_us, value)
         return value
 

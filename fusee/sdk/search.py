@@ -113,8 +113,8 @@ class Describer(Protocol):
 
     machine: Machine
 
-    def check_may_record(self, what: str) -> None:
-        """Raise unless an operation that is over at once can be numbered now."""
+    def check_may_record(self, what: str) -> bool:
+        """Raise unless code of the run is running; False: it is to have no effects."""
         ...
 
 
@@ -134,7 +134,8 @@ class Described:
     def change(self, changes: Changes) -> None:
         """Number a change. Raises `ValueError` when there would be too many attributes."""
         assert self._run is not None, "a run that left memory has no context to call"
-        self._run.check_may_record("set_search()")
+        if not self._run.check_may_record("set_search()"):
+            return
         attributes = check_count(changed(self.attributes, changes))
         if not self._run.machine.describe(changes):
             raise Evicted
