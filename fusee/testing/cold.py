@@ -114,8 +114,11 @@ class Modules:
 
     def inside(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """Call a function that belongs to this life."""
-        with self.here():
+        self.enter()  # Not `here`: contextlib assigns to what is raised, which may be frozen.
+        try:
             return function(*args, **kwargs)
+        finally:
+            self.leave()
 
     def outside(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """Call a function that belongs to the test from code of this life."""

@@ -76,3 +76,24 @@ def test_a_lost_class_is_caught_by_its_frozen_base() -> None:
     class Local(Told): ...
 
     assert isinstance(decode_failure(encode_failure(Local("no"))), Told)
+
+
+def refused_in_a_thread() -> None:
+    raise Frozen(4)
+
+
+@fusee.workflow
+async def catches_from_a_thread(ctx: Context) -> int:
+    try:
+        await ctx.step(refused_in_a_thread)
+    except Frozen as error:
+        return error.code
+    return 0
+
+
+def test_a_cold_process_hands_on_the_frozen_error_of_a_thread() -> None:
+    async def scenario(sim: Simulator) -> int:
+        return await (await sim.engine.start(catches_from_a_thread, "a")).result()
+
+    sim = Simulator([catches_from_a_thread], seed=1, faults=Faults(cold_process=True))
+    assert sim.run(scenario) == 4
