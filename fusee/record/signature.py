@@ -263,9 +263,7 @@ class CallSignature:
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
             return self._safe(param, value, param.codec.plan.lower(value))
-        except (
-            BaseException
-        ) as raised:
+        except BaseException as raised:
             pass_on_exit(raised)
             return value  # A default that cannot be stored, and may be compared by identity.
 
@@ -275,9 +273,7 @@ class CallSignature:
         if not param.annotated:
             try:
                 return copy.deepcopy(value)
-            except (
-                BaseException
-            ) as raised:  # some objects refuse; the record has a copy anyway
+            except BaseException as raised:  # some objects refuse; the record has a copy anyway
                 pass_on_exit(raised)
                 return param.codec.decode(write(lowered))
         try:
