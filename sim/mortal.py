@@ -94,10 +94,13 @@ class StoreWorld(World):
 
     @contextmanager
     def looked_into(self) -> Generator[None]:
-        """Let checkers read its store."""
+        """Let checkers read its store; they give up on one that nobody may read (RS-30)."""
         outer, self.is_looked_into = self.is_looked_into, True
         try:
             yield
+        except RunStoreDamaged:
+            if self.process is None or not self.process.has_flush_failed:
+                raise
         finally:
             self.is_looked_into = outer
 
@@ -157,6 +160,12 @@ class StoreProcess(Process):
     def _iterated(self) -> None:
         with self.world.looked_into():
             super()._iterated()
+
+    @property
+    def has_flush_failed(self) -> bool:
+        """Whether one has, under the store that its engine has now."""
+        filing = self.engine.life.filing
+        return self.has_store_failed and filing is not None and filing.store.index.has_flush_failed
 
     def may_end_by(self, error: BaseException) -> bool:
         """Whether an engine may stop, or not open, for this: its files have failed it."""

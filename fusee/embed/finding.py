@@ -80,6 +80,7 @@ class Finding:
         try:
             await self._applied(self._core.log.committed_op)
             async with self._turn:
+                self._stored.index.check_believed()
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
                 finder = self._finder = self._finder or self._connected()

@@ -19,6 +19,11 @@ def is_damage(error: BaseException) -> bool:
     return isinstance(error, RunStoreDamaged) or code in _DAMAGE
 
 
+def is_of_a_flush(error: BaseException) -> bool:
+    """Whether writes may be lost that had succeeded."""
+    return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_IOERR_FSYNC
+
+
 def judged(error: BaseException) -> BaseException:
     """Return `RunStoreDamaged` for a transaction that must not be tried again, else its error.
 

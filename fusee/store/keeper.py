@@ -30,7 +30,7 @@ from fusee.base.limits import (
 from fusee.engine.fold import no_pause
 from fusee.log.batch import BatchKind
 from fusee.sdk.logs import logger
-from fusee.store.failures import judged, told
+from fusee.store.failures import is_of_a_flush, judged, told
 from fusee.store.pace import Lag, pace_s
 
 if TYPE_CHECKING:
@@ -317,6 +317,7 @@ class Keeper:
                         self._at_mark(self._database.state)
                     scrub()
             except BaseException as raised:
+                self.index.has_flush_failed |= is_of_a_flush(raised)
                 error = judged(raised)
                 # One that is written no more is made up for, too (C-17). Before it closes: RS-29.
                 self.index.note(error)

@@ -81,6 +81,8 @@ class Reader:
         """As far as the owner has been told. `keeper` brings it up to date."""
         self._connection = connection
         self._on_damage = on_damage
+        self.has_flush_failed = False
+        """Set by whoever writes, on its thread. Then no row is believed any more (RS-30)."""
 
     @property
     def applied_op(self) -> int:
@@ -158,6 +160,14 @@ class Reader:
         """Return when the time of the first closed run is over; see `engine.retention`."""
         return self._read(first_expiry_us, self._connection)
 
+    def check_believed(self) -> None:
+        """Raise `RunStoreDamaged` where a sound row may be an older one (RS-30)."""
+        if self.has_flush_failed:
+            raise RunStoreDamaged(
+                "a flush of the run store has failed, so this process reads it no more. Check the"
+                " disk, and open the engine anew; a replica takes the store of another one"
+            )
+
     def note(self, error: BaseException) -> None:
         """Take note of why the database could not be read, or written."""
         if is_damage(error):
@@ -187,6 +197,7 @@ class Reader:
 
     def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call what may meet damage, and take note of that."""
+        self.check_believed()
         try:
             return read(*args, **kwargs)
         except RunStoreDamaged as error:
@@ -197,6 +208,7 @@ class Reader:
 
     def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
         """Return the only row of an answer."""
+        self.check_believed()
         try:
             return self._connection.execute(query, values).fetchone()
         except sqlite3.Error as error:

@@ -1,0 +1,6 @@
+DESCRIPTION = "Look-ups go on behind a failed flush, which may have taken back rows (RS-30)."
+MODULE = "fusee.store.reader"
+FRAGMENT = "if self.has_flush_failed:"
+INSTEAD = "if False:"
+LEVEL = "files"
+SCENARIO = "nothing_is_read_behind_a_failed_flush"
