@@ -108,7 +108,7 @@ def continue_run(core: Core, workflow_id: str) -> None:
     run = messages.find_open(core, workflow_id, None)
     messages.signals_of(core, run)
     facts = run.facts()
-    continuing.go_on(core, run, Started("w", "1", b"next", facts.request_id, facts.at_us))
+    continuing.go_on(core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ())
     closed(core, run)
 
 
