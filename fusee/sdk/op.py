@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import Context as VarContext
 from contextvars import copy_context
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.engine.program import UNDECODED, Arrival
@@ -194,6 +194,13 @@ class WaitOp(Op[T]):
         """Whether the wait is over: of a signal without a value there is no more to see."""
         self._look(takes=False)
         return super().done()
+
+    def add_done_callback(
+        self, fn: Callable[[Self], object], /, *, context: VarContext | None = None
+    ) -> None:
+        """Have something called when the wait is over: a look, whenever the signal has come."""
+        self._look(takes=False)
+        super().add_done_callback(fn, context=context)
 
     def result(self) -> T:
         """Return what the signal has brought."""

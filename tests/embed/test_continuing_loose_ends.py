@@ -109,6 +109,7 @@ def test_the_end_waits_a_while_for_steps_that_the_code_cannot_await(
     Simulator([leaves], seed=1).run(scenario)
 
 
+NO_LOOKS = ("never", "cancel", "late done")
 stop: Signal[None] = Signal[None]("stop")
 peek: Query[None, bool] = Query[None, bool]("peek")
 
@@ -122,6 +123,10 @@ async def ahead(ctx: Context, look: str) -> list[str]:
     await ctx.wait_for(stop)
     if look == "await":
         await early
+    elif look == "callback":
+        early.add_done_callback(id)
+    elif look == "cancel":
+        early.cancel()
     elif look in ("done", "result"):
         getattr(early, look)()
     try:
@@ -131,7 +136,7 @@ async def ahead(ctx: Context, look: str) -> list[str]:
             getattr(early, look.removeprefix("late "))()
 
 
-@pytest.mark.parametrize("look", ["never", "late done", "await", "done", "result", "late result"])
+@pytest.mark.parametrize("look", [*NO_LOOKS, "await", "callback", "done", "result", "late result"])
 @in_loop
 async def test_a_signal_in_a_wait_moves_on_unless_the_code_has_looked_at_it(
     look: str, caplog: pytest.LogCaptureFixture
@@ -143,7 +148,7 @@ async def test_a_signal_in_a_wait_moves_on_unless_the_code_has_looked_at_it(
         await world.settle()
         assert await run.query(peek), "which is no look of the code"
         await run.signal(stop)
-        assert await run.result() == list("ab" if look in ("never", "late done") else "bc")
+        assert await run.result() == list("ab" if look in NO_LOOKS else "bc")
     assert ("is taken from its wait after" in caplog.text) == (look == "late result")
 
 
