@@ -35,6 +35,8 @@ FILE_POINTS: Final = {
 """With the chance of dying before that operation."""
 FAILING: Final = {"read": 0.003, "write": 0.002, "sync": 0.2, "truncate": 0.2, "delete": 0.2}
 """Times `store_fail` of the machine: how often an operation fails."""
+FAILURES_MAX: Final = 30
+"""Of a seed. Else one whose WAL is long may fail to open for days, and outlive retention."""
 
 
 def draw_chances(random: Random) -> dict[str, float]:
@@ -126,7 +128,8 @@ class VolumeStores(VfsStores):
         if process.is_store_full and operation == "write":
             process.note_store_full()
         chance = machine.store_fail * FAILING[operation]
-        if not chance or machine.file_random.random() >= chance:
+        is_enough = machine.marks.counts["fault:store-error"] >= FAILURES_MAX
+        if not chance or is_enough or machine.file_random.random() >= chance:
             return False
         machine.trace.add(machine.now_us, "fails", operation, name)
         machine.marks.hit(f"failed:{operation}")
