@@ -8,7 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import msgspec
+
 from examples.checkout.proofs import Proof, charged_twice, two_inputs, unfinished
+from examples.checkout.shop import Receipt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -37,9 +40,14 @@ def untrue(ledger: Ledger, calls: Sequence[Call]) -> list[str]:
     """A receipt names the service's own ids, and says what really was done last."""
     done = {(call.order, call.id): call.kind for call in calls if call.took_effect}
     found: list[str] = []
-    for order, receipt in ledger.receipts.items():
-        charge = done.get((order, receipt["charge"]))
-        settlement = done.get((order, receipt["settlement"]))
-        if (charge, settlement) != ("charge", "capture" if receipt["shipped"] else "refund"):
-            found.append(f"{order}: told {receipt}, done were {charge} and {settlement}")
+    for order, told in ledger.receipts.items():
+        try:
+            receipt = msgspec.convert(told, Receipt)
+        except msgspec.ValidationError as error:
+            found.append(f"{order}: told {told}, which is no receipt: {error}")
+            continue
+        charge = done.get((order, receipt.charge))
+        settlement = done.get((order, receipt.settlement))
+        if (charge, settlement) != ("charge", "capture" if receipt.shipped else "refund"):
+            found.append(f"{order}: told {told}, done were {charge} and {settlement}")
     return found

@@ -38,7 +38,8 @@ class Ledger:
 
     placed: set[str] = field(default_factory=set[str])
     acknowledged: set[str] = field(default_factory=set[str])
-    receipts: dict[str, dict[str, Any]] = field(default_factory=dict[str, dict[str, Any]])
+    receipts: dict[str, object] = field(default_factory=dict[str, object])
+    """The JSON that was told as the end of each order, whatever it is."""
     troubles: list[str] = field(default_factory=list[str])
     """Orders that ended in another way than with a receipt, and why."""
     repeated: int = 0

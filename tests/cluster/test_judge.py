@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from cluster.local.judge import prove
 from cluster.local.load import Ledger
 from examples.checkout.proofs import read_calls
@@ -64,3 +66,8 @@ def test_two_amounts_two_charges_strangers_and_troubles_are_seen():
         "nothing else happened"
     ]
     assert broken(GOOD, troubles=["order-1: gave up"]) == ["nothing else happened"]
+
+
+@pytest.mark.parametrize("told", [None, [], {}, {"charge": "ch_1"}, RECEIPT | {"charge": []}])
+def test_an_answer_that_is_no_receipt_is_untrue(told):
+    assert broken(GOOD, receipts={"order-1": told}) == ["every receipt is true"]
