@@ -1,11 +1,8 @@
 """The run stores of one machine, and the points at which its process may die over them.
 
-Beside those of `sim.mortal`:
+Beside those of `sim.mortal` and `sim.store_points`:
 
-exported    a chunk was laid down for another replica
-staged      a chunk of another replica was laid down
 flipping    before, in and behind each write of a log that has such a store in hand
-removing    a store is about to go: a half-made one, or one that was replaced
 """
 
 from __future__ import annotations
@@ -14,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.testing.store_disk import ChunkMemory
 from sim.mortal import WatchedStores
+from sim.store_points import PassesPoints
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -30,36 +28,22 @@ STORE_POINTS: Final = {
 class MortalChunks(ChunkMemory):
     """Chunks that nobody flushes."""
 
-    def __init__(self, machine: Machine, point: str) -> None:
+    def __init__(self, machine: Machine) -> None:
         super().__init__()
         self._machine = machine
-        self._point = point
-
-    def put(self, data: bytes) -> bytes:
-        """Keep a chunk, and pass the point."""
-        known = super().put(data)
-        self._machine.point(self._point)
-        return known
 
     def crash(self) -> None:
         """Lose any of them; one that is torn counts as lost."""
         self.keep([known for known in self._chunks if self._machine.random.random() < 0.5])
 
 
-class MortalStores(WatchedStores):
+class MortalStores(PassesPoints, WatchedStores):
     """The stores of a replica, and the chunks that it gives and takes."""
-
-    _machine: Machine
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)
-        self._chunks = MortalChunks(machine, "exported"), MortalChunks(machine, "staged")
-        self.given, self.taken = self._chunks
-
-    def remove(self, store_op: int) -> None:
-        """Pass the point, and remove one of them."""
-        self._machine.point("removing")
-        super().remove(store_op)
+        self._chunks = MortalChunks(machine), MortalChunks(machine)
+        self._watch_chunks(*self._chunks)
 
     def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
         """End a life."""

@@ -11,19 +11,18 @@ import sqlite3
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
-from fusee.store.chunks import ChunkFiles
 from fusee.store.places import Connection, file_of
 from fusee.testing.device import PowerLost
 from fusee.testing.disk import FREE_BYTES
+from fusee.testing.seeds import stream
 from sim.files import vfs
 from sim.files.cached import LOSSES
 from sim.files.places import VfsPlace, VfsStores
 from sim.files.volume import NEW, Volume
+from sim.store_points import PassesPoints
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from pathlib import Path
-    from random import Random
 
     from sim.files.cached import Loss
     from sim.files.volume import Remains
@@ -39,12 +38,15 @@ FAILURES_MAX: Final = 30
 """Of a seed. Else one whose WAL is long may fail to open for days, and outlive retention."""
 
 
-def draw_chances(random: Random) -> dict[str, float]:
-    """Draw at which operations the processes of a seed die."""
+def file_chances(seed: int, without: frozenset[str], *, is_on_files: bool) -> dict[str, float]:
+    """Draw at which operations on files the processes of a seed die, if at any."""
+    if not is_on_files or "crash" in without:
+        return {}
+    random = stream(seed, "file chances")
     return {point: odds for point, odds in FILE_POINTS.items() if random.random() < 0.6}
 
 
-class VolumeStores(VfsStores):
+class VolumeStores(PassesPoints, VfsStores):
     """Implements `fusee.store.stores.Stores` for one process after the other.
 
     Each has a directory of its own, which stays until the next one begins: what a process does
@@ -62,8 +64,7 @@ class VolumeStores(VfsStores):
         volume.fails = self._fails
         volume.flush_loss, volume.shows_lost_writes = random.choice(LOSSES), random.random() < 0.5
         super().__init__(volume.directory)
-        self.given = _Chunks(volume.directory / "runs-given", self._machine, "exported")
-        self.taken = _Chunks(volume.directory / "runs-taken", self._machine, "staged")
+        self._watch_chunks(self.given, self.taken)
 
     def place(self, store_op: int) -> VfsPlace:
         """Return the place of one of them."""
@@ -72,11 +73,6 @@ class VolumeStores(VfsStores):
     def free_bytes(self) -> int:
         """Return that there is room: a disk is full without a warning."""
         return FREE_BYTES
-
-    def remove(self, store_op: int) -> None:
-        """Pass a point, and remove one of them."""
-        self._machine.point("removing")
-        super().remove(store_op)
 
     # ------------------------------------------------------------ lives
 
@@ -163,15 +159,3 @@ class _Mortal(Connection):
             if self.volume.remains is not None:
                 cursor.close()  # Not on the way up: no callback runs while something is raised.
                 raise PowerLost
-
-
-class _Chunks(ChunkFiles):
-    def __init__(self, directory: Path, machine: StoreWorld, point: str) -> None:
-        super().__init__(directory)
-        self._machine = machine
-        self._point = point
-
-    def put(self, data: bytes) -> bytes:
-        known = super().put(data)
-        self._machine.point(self._point)
-        return known

@@ -27,7 +27,7 @@ from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
 from sim.cluster.turmoil import Turmoil
 from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
-from sim.files.stores import draw_chances
+from sim.files.stores import file_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.judging import is_cut_short
 from sim.mortal import STORE_MARKS
@@ -139,8 +139,7 @@ class Seed:
         self.options = options
         weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
         is_on_files = options.workload == "files"
-        if is_on_files and "crash" not in options.without:
-            weather.chances.update(draw_chances(stream(seed, "file chances")))
+        weather.chances.update(file_chances(seed, options.without, is_on_files=is_on_files))
         group = self.group = WholeGroup(
             seed,
             weather.settings,

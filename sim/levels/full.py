@@ -19,7 +19,7 @@ from fusee.testing.checkers.timers import early_timers
 from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.plan import POINTS, Peace, RandomPlan
 from fusee.testing.seeds import stream
-from sim.files.stores import draw_chances
+from sim.files.stores import file_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.full.service import LoggingService
 from sim.full.spread import SpreadPlan
@@ -80,8 +80,7 @@ class Seed:
         random = stream(seed, "weather")
         self.weather = draw_weather(random, options.without)
         is_on_files = options.workload == "files"
-        if is_on_files and "crash" not in options.without:
-            self.weather.chances.update(draw_chances(stream(seed, "file chances")))
+        self.weather.chances.update(file_chances(seed, options.without, is_on_files=is_on_files))
         self.ledger = Ledger()
         self._where: list[str] = []
         """Where our own code raised, as text."""
