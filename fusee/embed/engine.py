@@ -5,15 +5,12 @@ from __future__ import annotations
 import asyncio
 import functools
 import os
-import sys
-import sysconfig
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
 
 import fusee
-from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
 from fusee.base.errors import (
@@ -26,15 +23,18 @@ from fusee.base.errors import (
 from fusee.base.limits import (
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
-    BLOCKED_AFTER_S_MIN,
     JOURNAL_BYTES_MAX,
-    JOURNAL_BYTES_MAX_MIN,
     MEMORY_BYTES,
     OPERATIONS_MAX,
-    OPERATIONS_MAX_MIN,
     SYNC_THREADS_MAX,
 )
 from fusee.base.names import check_id
+from fusee.embed.arguments import (
+    blocked_limit_s,
+    check_settings,
+    health_address_of,
+    surroundings_of,
+)
 from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble_memory
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run, RunClient
@@ -43,7 +43,6 @@ from fusee.embed.options import StartOptions
 from fusee.embed.programs import Registry
 from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
-from fusee.journal.machine import JournalLimits
 from fusee.record.kinds import Started
 from fusee.sdk.retry import Duration
 from fusee.sdk.workflow import Workflow
@@ -132,25 +131,16 @@ class Engine(EngineCalls):
         Argument errors are raised here; entering raises `DirectoryLocked`, `DirectoryRefused` and
         `AcknowledgedDataLost`, and OSError where an address is taken.
         """
-        _check_python()
-        _check_counts(sync_threads=sync_threads, async_steps=async_steps)
-        _check_choice("on_stop", on_stop, "raise", "exit")
-        _check_choice("wait", wait, "listening", "ready")
-        around, opening = _surroundings(memory_bytes, journal_operations, journal_bytes), Opening()
+        check_settings(sync_threads, async_steps, on_stop, wait)
+        around = surroundings_of(memory_bytes, journal_operations, journal_bytes)
+        opening = Opening()
         return Engine(
-            _assemble(os.fspath(path), cluster, around, opening),
-            Registry(workflows),
-            drain_s=seconds(drain),
-            sync_threads=sync_threads,
-            async_steps=async_steps,
-            on_stop=on_stop,
-            blocked_after_s=_limit_s(blocked_after),
-            surroundings=around,
-            opening=opening,
-            health_address=_health_address(health),
-            joins_group=cluster is not None,
-            wait=wait,
-        )
+            _assemble(os.fspath(path), cluster, around, opening), Registry(workflows),
+            drain_s=seconds(drain), sync_threads=sync_threads, async_steps=async_steps,
+            on_stop=on_stop, blocked_after_s=blocked_limit_s(blocked_after), surroundings=around,
+            opening=opening, health_address=health_address_of(health),
+            joins_group=cluster is not None, wait=wait,
+        )  # fmt: skip
 
     # ------------------------------------------------------------ life
 
@@ -342,55 +332,3 @@ def _assemble(
     from fusee.embed.membership import assemble_member
 
     return functools.partial(assemble_member, Path(path), cluster, surroundings, opening)
-
-
-def _check_counts(**counts: int) -> None:
-    for name, value in counts.items():
-        if type(value) is not int or value < 1:
-            raise ValueError(f"{name}={value!r}: a whole number of at least 1")
-
-
-def _surroundings(memory_bytes: int, operations: int, size_bytes: int) -> Surroundings:
-    _check_counts(memory_bytes=memory_bytes)
-    for name, value, least in (
-        ("journal_operations", operations, OPERATIONS_MAX_MIN),
-        ("journal_bytes", size_bytes, JOURNAL_BYTES_MAX_MIN),
-    ):
-        if type(value) is not int or value < least:
-            raise ValueError(f"{name}={value!r}: a whole number of at least {least:,}")
-    limits = JournalLimits(operations, size_bytes)
-    return Surroundings(memory_bytes=memory_bytes, journal_limits=limits)
-
-
-def _check_choice(name: str, value: str, first: str, second: str) -> None:
-    if value not in (first, second):
-        raise ValueError(f"{name}={value!r}: {first!r} or {second!r}")
-
-
-def _health_address(health: str | bool) -> tuple[str, int] | None:
-    if isinstance(health, bool):
-        return ("127.0.0.1", HEALTH_PORT) if health else None
-    return split_address(health, HEALTH_PORT)
-
-
-def _limit_s(blocked_after: Duration | None) -> float | None:
-    if blocked_after is None:
-        return None
-    limit_s = seconds(blocked_after)
-    if limit_s < BLOCKED_AFTER_S_MIN:
-        raise ValueError(
-            f"blocked_after={blocked_after!r}: at least {BLOCKED_AFTER_S_MIN:g} s, or None"
-        )
-    return limit_s
-
-
-def _check_python() -> None:
-    if sys.flags.optimize:
-        raise EngineError("Fusee refuses to run under python -O: its asserts guard the log")
-    if (
-        sysconfig.get_config_var("Py_GIL_DISABLED")
-        and os.environ.get("FUSEE_ALLOW_FREE_THREADED") != "1"
-    ):
-        raise EngineError(
-            "free-threaded Python is not tested; set FUSEE_ALLOW_FREE_THREADED=1 to try it"
-        )
