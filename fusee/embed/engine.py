@@ -118,16 +118,23 @@ class Engine(EngineCalls):
     ) -> Engine:
         """Return an engine on a directory, or on ":memory:"; enter it to open it.
 
-        cluster: makes it one replica of a group; see `Cluster`. wait: "ready" waits until the group
-        answers calls, however long. Else calls wait, 30 s at most: `NotInitialised`, `NoQuorum`.
+        workflows: those that it can start, and replay.
+        drain: how long closing waits for step functions, default 10 s.
+        sync_threads, async_steps: how many step functions run at a time, default 32 and 1,000.
+        memory_bytes: what runs may take, estimated, default 512 MiB. Above it some that wait leave,
+            and come back by replay.
+        journal_operations, journal_bytes: beyond them a run is held, default 100,000 and 256 MiB.
+        on_stop: what follows when the engine stops, as after a failed write. With "raise" the
+            process goes on: waiting and later calls raise `EngineStopped`, `stopped` has the cause,
+            and the application should end. "exit" ends the process at once, with code 70.
+        blocked_after: how long code may keep the event loop before a warning shows its stack,
+            default 2 s. None warns never.
+        cluster: makes it one replica of a group; see `Cluster`.
         health: where probes are answered by HTTP, "host:port", from before the log is read until
-        the engine is closed. True is 127.0.0.1:7003. See also `Engine.health`.
-        drain: how long closing waits for step functions, default 10 s. sync_threads, async_steps:
-        how many run at a time, default 32 and 1,000. memory_bytes: what runs may take, estimated,
-        default 512 MiB; above it some that wait leave, and come back by replay. journal_operations,
-        journal_bytes: beyond them a run is held, default 100,000 and 256 MiB. on_stop: "exit" ends
-        the process with code 70 when a write fails. blocked_after: how long code may keep the event
-        loop before a warning shows its stack, default 2 s; None warns never.
+            the engine is closed. True is 127.0.0.1:7003. See also `Engine.health`.
+        wait: with "ready" entering waits until the group answers calls, however long. With
+            "listening" calls wait instead, 30 s at most: then `NotInitialised` or `NoQuorum`.
+
         Argument errors are raised here; entering raises `DirectoryLocked`, `DirectoryRefused` and
         `AcknowledgedDataLost`, and OSError where an address is taken.
         """
