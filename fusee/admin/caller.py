@@ -184,8 +184,7 @@ class _Call:
     ) -> tuple[FrameKind, bytes]:
         while (frame := decoder.take()) is None:
             data = await reader.read(_READ_BYTES)
-            if not data:
-                decoder.finish()
+            if not data:  # Also within a frame: who dies there is no other release.
                 raise ConnectionResetError("it hung up without an answer")
             decoder.feed(data)
         if frame.kind not in kinds:

@@ -80,8 +80,7 @@ class Owner:
             while (frame := decoder.take()) is None:
                 self._connection.settimeout(max(deadline - time.monotonic(), 0.001))
                 data = self._connection.recv(_READ_BYTES)
-                if not data:
-                    decoder.finish()
+                if not data:  # Also within a frame: who dies there is no other version.
                     raise ConnectionResetError("it ended without an answer")
                 decoder.feed(data)
             body += frame.body

@@ -67,21 +67,29 @@ async def test_a_replica_that_hangs_costs_its_second_and_no_more(loop: LoopAhead
         assert one.text == f"no answer from {address} within 1 s"
 
 
-@in_loop
-async def test_what_is_no_replica_is_told_apart():
-    async def talk(reader, writer, said):
+async def trouble_with_who_says(said: bytes) -> NoAnswer:
+    async def talk(reader, writer):
         await reader.read(1)
         writer.write(said)
         writer.close()
 
+    async with await asyncio.start_server(talk, "127.0.0.1", 0) as server:
+        host, port = server.sockets[0].getsockname()
+        return await trouble_of(f"{host}:{port}")
+
+
+@in_loop
+async def test_what_is_no_replica_is_told_apart():
     for said, trouble in ((b"HTTP/1.1 400\r\n\r\n", "not_understood"), (b"", "hung_up")):
-        server = await asyncio.start_server(
-            lambda reader, writer, said=said: talk(reader, writer, said), "127.0.0.1", 0
-        )
-        async with server:
-            host, port = server.sockets[0].getsockname()
-            error = await trouble_of(f"{host}:{port}")
+        error = await trouble_with_who_says(said)
         assert (error.trouble, error.was_sent) == (trouble, False)
+
+
+@pytest.mark.parametrize("size", [1, HEADER_SIZE, len(HELLO) - 1])
+@in_loop
+async def test_a_replica_that_dies_within_a_frame_has_hung_up_and_is_no_other_release(size):
+    error = await trouble_with_who_says(HELLO[:size])
+    assert error.trouble is Trouble.HUNG_UP
 
 
 @pytest.mark.parametrize("address", ["no-such-host.invalid:7001", "a b", "127.0.0.1:99999"])

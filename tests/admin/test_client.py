@@ -1,0 +1,23 @@
+"""Asking the owner of a directory: who dies while it answers is lost, not misunderstood."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from fusee.admin.client import Owner, OwnerLost
+from fusee.admin.messages import AskInfo, Signalled, encode_message
+from fusee.wire.frame import encode_parts
+
+
+def test_an_answer_that_ends_at_any_byte_is_a_broken_connection():
+    answer = b"".join(encode_parts(encode_message(Signalled()), part_bytes_max=4))
+    for size in range(len(answer)):
+        ours, theirs = socket.socketpair()
+        with theirs, Owner(ours, 300) as owner:
+            theirs.sendall(answer[:size])
+            theirs.shutdown(socket.SHUT_WR)
+            with pytest.raises(OwnerLost, match="the connection to the owner broke") as lost:
+                owner.ask(AskInfo())
+        assert lost.value.was_sent
