@@ -32,7 +32,7 @@ from cluster.local.judge import prove
 from cluster.local.load import Customers
 from cluster.local.places import NoNamespaces
 from examples.checkout.__main__ import DemoBroken, fresh_directory
-from examples.checkout.proofs import read_calls
+from examples.checkout.proofs import calls_in
 
 TOLD_EVERY = 50
 OWN_PLACE = Path(__file__).with_name("run")
@@ -100,7 +100,7 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
         await group.level()
         await asyncio.gather(*(one.process.kill() for one in group.replicas.values()))
         logs = {name: read_log(replica.directory) for name, replica in group.replicas.items()}
-        calls = read_calls(group.payments.read_text().splitlines())
+        calls = calls_in(group.payments.read_text())
         proofs = [*prove(customers.ledger, calls), *prove_logs(logs, customers.ledger, calls)]
     told = [f"{name.replace('_', ' ')} {count}" for name, count in done.most_common()]
     say(f"from kill to commit: {summary(took_ms)}" if took_ms else ", ".join(told))

@@ -20,7 +20,7 @@ from cluster.local.group import Group, NotReady, local_group
 from cluster.local.judge import prove
 from cluster.local.load import Customers
 from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
-from examples.checkout.proofs import read_calls
+from examples.checkout.proofs import calls_in
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -75,7 +75,7 @@ async def live(group: Group, customers: Customers, kills: int, rate: float, stor
 
 def judge(ledger: Ledger, log: Path) -> bool:
     """Print every proof; return whether all hold."""
-    calls = read_calls(log.read_text().splitlines())
+    calls = calls_in(log.read_text())
     failed = sum(call.status != 200 for call in calls)
     repeated = sum(call.repeat for call in calls)
     say(

@@ -126,7 +126,7 @@ class Demo:
 
     def prove(self) -> bool:
         """Ask the payment service's log."""
-        calls = proofs.read_calls(self.log.read_text().splitlines())
+        calls = proofs.calls_in(self.log.read_text())
         failed = sum(call.status != 200 for call in calls)
         repeated = sum(call.repeat for call in calls)
         self.screen.say(

@@ -42,6 +42,12 @@ class Proof:
     violations: list[str]
 
 
+def calls_in(log: str) -> list[Call]:
+    """A line without its end is still being written, or never will be: nobody got its answer."""
+    *whole, _ = log.split("\n")
+    return read_calls(whole)
+
+
 def read_calls(lines: Iterable[str]) -> list[Call]:
     return [_call(json.loads(line)) for line in lines]
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from examples.checkout.payments import FAIL_BEFORE, CallLog, Service
-from examples.checkout.proofs import read_calls
+from examples.checkout.proofs import calls_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -37,7 +37,7 @@ def test_a_repeated_call_gets_the_first_answer_and_moves_no_money(log: Path) -> 
     first, second = ask(log, ("charge", "k", ORDER), ("charge", "k", ORDER))
 
     assert first == second
-    assert [call.took_effect for call in read_calls(log.read_text().splitlines())] == [True, False]
+    assert [call.took_effect for call in calls_in(log.read_text())] == [True, False]
 
 
 def test_two_keys_get_two_answers(log: Path) -> None:
@@ -53,12 +53,12 @@ def test_a_known_key_with_another_input_is_refused_and_noted(
     answers = ask(log, ("charge", "k", ORDER), second)
 
     assert [status for status, _ in answers] == [200, 409]
-    assert len({call.input for call in read_calls(log.read_text().splitlines())}) == 2
+    assert len({call.input for call in calls_in(log.read_text())}) == 2
 
 
 def test_a_call_that_failed_before_it_did_anything_is_noted_too(log: Path) -> None:
     assert ask(log, ("charge", "k", ORDER), luck=0.0)[0][0] == 503
-    (call,) = read_calls(log.read_text().splitlines())
+    (call,) = calls_in(log.read_text())
     assert not call.took_effect
 
 
@@ -66,8 +66,21 @@ def test_a_call_whose_answer_got_lost_took_effect_once(log: Path) -> None:
     answers = ask(log, ("charge", "k", ORDER), ("charge", "k", ORDER), luck=FAIL_BEFORE)
 
     assert [status for status, _ in answers] == [503, 503]
-    assert sum(call.took_effect for call in read_calls(log.read_text().splitlines())) == 1
+    assert sum(call.took_effect for call in calls_in(log.read_text())) == 1
 
 
 def test_a_call_without_a_key_is_refused(log: Path) -> None:
     assert ask(log, ("charge", "", ORDER))[0][0] == 400
+
+
+def test_a_log_that_is_read_within_a_write_has_the_calls_before_it(log: Path) -> None:
+    ask(log, ("charge", "k", ORDER), ("charge", "l", ORDER))
+    text = log.read_text()
+
+    for size in range(text.index("\n") + 1, len(text)):
+        assert [call.key for call in calls_in(text[:size])] == ["k"]
+
+
+def test_a_whole_line_that_is_damaged_is_not_passed_over() -> None:
+    with pytest.raises(json.JSONDecodeError):
+        calls_in('{"kind": "cha\n')
