@@ -27,6 +27,8 @@ OWN_PLACE = Path(__file__).with_name("run")
 SOCKET = "verbs.sock"
 REFUSED = b"!"
 """The first byte of an answer that says no."""
+END = b"\0"
+"""The last byte of every answer."""
 
 
 async def serve(verbs: Verbs, directory: Path) -> asyncio.Server:
@@ -38,7 +40,7 @@ async def serve(verbs: Verbs, directory: Path) -> asyncio.Server:
             said = (await verbs.do(line)).encode()
         except (NoSuchVerb, NoFault, NotReady) as error:
             said = REFUSED + str(error).encode()
-        writer.write(said)
+        writer.write(said + END)
         writer.close()
 
     return await asyncio.start_unix_server(answer, short(directory / SOCKET))
@@ -52,8 +54,13 @@ async def tell(line: str, directory: Path) -> int:
         print(f"no group runs in {shown(directory)}: start one with `up`", file=sys.stderr)
         return 1
     writer.write(line.encode() + b"\n")
-    said = await reader.read()
-    writer.close()
+    try:
+        said = (await reader.readuntil(END)).removesuffix(END)
+    except (asyncio.IncompleteReadError, ConnectionError):
+        print("the group hung up without an answer: it may have done it or not", file=sys.stderr)
+        return 1
+    finally:
+        writer.close()
     print(said.removeprefix(REFUSED).decode(), file=sys.stderr if said[:1] == REFUSED else None)
     return int(said[:1] == REFUSED)
 
