@@ -87,15 +87,12 @@ class Links:
     async def lead(self, address: Address, replica: str) -> None:
         """Listen at a replica's address in the group. Raises OSError."""
 
-        async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            task = asyncio.current_task()
-            assert task is not None
+        def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            # Our own task: some Pythons log an error when one that the server made is cancelled.
+            task = asyncio.create_task(self._relay(reader, writer, replica))
             self._relays.add(task)
-            try:
-                await self._relay(reader, writer, replica)
-            finally:
-                self._relays.discard(task)
-                writer.transport.abort()
+            task.add_done_callback(self._relays.discard)
+            task.add_done_callback(lambda _: writer.transport.abort())
 
         self._servers.append(await asyncio.start_server(relay, *address, limit=READ_BYTES))
 

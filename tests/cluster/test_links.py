@@ -11,6 +11,7 @@ from cluster.local.links import Links
 from cluster.local.places import plain_places
 from fusee.wire.frame import FrameKind, encode_frame
 from fusee.wire.hello import Purpose, hello_of
+from tests.support.aio import in_loop
 from tests.wire.groups import replica
 
 SOON_S = 0.05
@@ -110,3 +111,9 @@ def test_a_slow_link_delays_what_passes():
             await ends.arrives(ends.listener, b"late")
 
     asyncio.run(scenario())
+
+
+@in_loop
+async def test_links_that_end_while_they_carry_a_connection_end_in_silence():
+    async with connected() as (_, ends):
+        await both_ways(ends)
