@@ -43,6 +43,7 @@ class HealthServer:
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
         self._open: dict[asyncio.StreamWriter, bool] = {}  # Whether it has asked; oldest first.
+        self._answering: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
         self._refused = Refusals()
         self._thread: Thread | None = None
 
@@ -78,13 +79,19 @@ class HealthServer:
 
     async def _serve(self, listener: socket.socket) -> None:
         self._look_on()
-        server = await asyncio.start_server(self._answer, sock=listener, limit=HEAD_BYTES_MAX)
+        server = await asyncio.start_server(self._take, sock=listener, limit=HEAD_BYTES_MAX)
         await self._is_over.wait()
         server.close()  # The runner cancels what still goes on.
 
     def _look_on(self) -> None:
         self._loop.call_later(LOOK_S, self._look_on)
         self._look()
+
+    def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # A task of our own: some Pythons log an error when one that the server made is cancelled.
+        task = self._loop.create_task(self._answer(reader, writer))
+        self._answering[task] = writer
+        task.add_done_callback(lambda ended: self._answering.pop(ended).close())
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._let_in(writer)
@@ -104,7 +111,6 @@ class HealthServer:
             pass  # It has left.
         finally:
             self._open.pop(writer, None)
-            writer.close()
 
     def _let_in(self, writer: asyncio.StreamWriter) -> None:
         self._open[writer] = False

@@ -155,3 +155,11 @@ def test_the_port_is_free_after_the_end_though_somebody_hangs_on():
 
     with hanging, closing(socket.create_server(("127.0.0.1", port))):
         assert hanging.recv(1) == b""
+
+
+def test_an_end_while_somebody_hangs_on_logs_nothing(caplog):
+    with ExitStack() as stack, served() as port:
+        stack.enter_context(socket.create_connection(("127.0.0.1", port)))
+        assert probe(f"127.0.0.1:{port}", "/livez")[0] == 200
+
+    assert caplog.text == ""
