@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,6 +16,7 @@ from fusee.log.scan import LogScan
 from fusee.log.segment import segment_name, segment_number
 from fusee.node.offline import look_at
 from fusee.store.copied import open_copy
+from fusee.store.opening import NotBelieved
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from fusee.log.ending import LogEnd
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
-
-# A copy is refused as if the log began later: of that text only the reason holds where it does not.
-_NOT_BELIEVED = re.compile(r".*?(?: cannot be used: (.*)\. The log beside it| was found damaged;)")
 
 
 class SegmentFacts(msgspec.Struct, frozen=True):
@@ -155,13 +152,13 @@ def _rebuilding(path: Path, superblock: Superblock, begin_op: int, head_op: int)
     try:
         with closing(open_copy(path, superblock, begin_op)) as store:
             applied_op = store.state.applied_op
+    except NotBelieved as refusal:
+        if refusal.is_unwritten:
+            return []  # It goes on from there.
+        # A copy is refused as if the log began later: of all that is said only the reason holds.
+        why = refusal.reason
     except DirectoryRefused as error:
-        refused = _NOT_BELIEVED.match(str(error))
-        if refused is None:
-            return [f"the run store was not checked: {error}"]
-        why = refused[1] or "it was found damaged"
-        if why.endswith("ends with batch 0"):
-            return []  # It has not been written to yet, and goes on from there.
+        return [f"the run store was not checked: {error}"]
     else:
         # An engine that has it open may have gone on since the log was read.
         if applied_op <= head_op or find_holder(path) is not None:

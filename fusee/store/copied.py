@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import MIB
-from fusee.store.opening import open_database
+from fusee.store.opening import CONDEMNED, NotBelieved, open_database
 from fusee.store.places import FilePlace, file_of
 
 if TYPE_CHECKING:
@@ -38,12 +38,15 @@ _WAL_HEADER_BYTES = 32
 def open_copy(directory: Path, superblock: Superblock, begin_op: int) -> Database:
     """Open a copy of the run store in force in a directory whose log begins behind a batch.
 
-    Its files are gone already, and their space is free once it is closed. Raises `DirectoryRefused`
-    where the store is missing or not believed (RS-6), and OSError.
+    Its files are gone already, and their space is free once it is closed. Raises `NotBelieved`
+    where the store is missing or not believed (RS-6), `DirectoryRefused` where it cannot be read
+    now, and OSError.
     """
     place = CopiedPlace(directory, file_of(superblock.store_op))
     if begin_op == 0 and place.is_condemned:
-        raise DirectoryRefused(f"{place.name} was found damaged; the log beside it has it all")
+        raise NotBelieved(
+            f"{place.name} was found damaged; the log beside it has it all", CONDEMNED
+        )
     # A copy is never built anew here, whatever the log could do.
     return open_database(place, superblock.group_id, base_op=max(begin_op, 1))
 

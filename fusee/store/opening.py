@@ -25,19 +25,37 @@ if TYPE_CHECKING:
     from fusee.store.places import Place
 
 LOGGER = logger("fusee")
+CONDEMNED = "it was found damaged"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
+
+
+class NotBelieved(DirectoryRefused):
+    """A database is missing or not believed, and is not built anew here.
+
+    `reason` says why, without what follows from it. One that `is_unwritten` has no other fault than
+    that it has no batch yet.
+    """
+
+    def __init__(self, message: str, reason: str = "", *, is_unwritten: bool = False) -> None:
+        super().__init__(message)
+        self.reason = reason
+        self.is_unwritten = is_unwritten
 
 
 class _Refused(Exception):
     """The database is not believed, for the reason in its text."""
+
+    def __init__(self, reason: str, *, is_unwritten: bool = False) -> None:
+        super().__init__(reason)
+        self.is_unwritten = is_unwritten
 
 
 def open_database(place: Place, group_id: bytes, *, base_op: int, doubt: str = "") -> Database:
     """Open the store of a log that begins behind `base_op`; make it where there is none.
 
     The log goes on from `state.applied_op`. `doubt` says why the database that is there is not to
-    be believed, "" to find out. Raises `DirectoryRefused` where the log cannot make up for one that
-    is missing or not believed, and where the file cannot be opened now.
+    be believed, "" to find out. Raises `NotBelieved` where the log cannot make up for one that
+    is missing or not believed, and `DirectoryRefused` where the file cannot be opened now.
     """
     try:
         return _open(place, group_id, base_op, doubt)
@@ -55,21 +73,25 @@ def not_now(place: Place, error: BaseException) -> DirectoryRefused:
 
 def _open(place: Place, group_id: bytes, base_op: int, doubt: str) -> Database:
     if place.is_condemned and base_op == 0:  # Else what is left of it is better than nothing.
-        doubt = doubt or "it was found damaged"
+        doubt = doubt or CONDEMNED
+    is_unwritten = False
     if not place.is_empty and not doubt:
         try:
             return _open_as_it_is(place, group_id, base_op)
         except _Refused as error:
-            doubt = str(error)
+            doubt, is_unwritten = str(error), error.is_unwritten
         except sqlite3.DatabaseError as error:
             if isinstance(error, sqlite3.OperationalError) and not _lacks_tables(error):
                 raise
             doubt = str(error)
     if base_op > 0:
-        raise DirectoryRefused(
-            f"{place.name} cannot be used: {doubt or 'it is missing'}. The log beside it begins"
+        reason = doubt or "it is missing"
+        raise NotBelieved(
+            f"{place.name} cannot be used: {reason}. The log beside it begins"
             f" behind batch {base_op}, so the file cannot be built anew. Bring it back from a"
-            " backup made together with the log; in a group, replace this member instead"
+            " backup made together with the log; in a group, replace this member instead",
+            reason,
+            is_unwritten=is_unwritten,
         )
     if not place.is_empty:
         LOGGER.warning("%s is set aside, and built anew from the log: %s", place.name, doubt)
@@ -158,7 +180,8 @@ def _check(connection: sqlite3.Connection, group_id: bytes, base_op: int) -> Sto
     if state.group_id != group_id:
         raise _Refused(f"it is of group {state.group_id.hex()}, the log of {group_id.hex()}")
     if state.applied_op < base_op:
-        raise _Refused(f"it is an older one, which ends with batch {state.applied_op}")
+        reason = f"it is an older one, which ends with batch {state.applied_op}"
+        raise _Refused(reason, is_unwritten=state.applied_op == 0)
     return state
 
 

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from fusee.io.file_device import FileDevice
 from fusee.io.founding import found_group
 from fusee.io.log_files import load_superblock
 from fusee.io.methods import candidate_methods
 from fusee.log.superblock import Member
+from fusee.store.opening import open_database
+from fusee.store.places import FilePlace
 from tests.node.test_offline import fill
 from tests.support.trimmed import trim
 
@@ -108,3 +112,38 @@ def test_it_says_why_a_run_store_will_be_built_anew_from_a_log_that_has_it_all(f
 
     said = "the run store will be built anew from the log at the next open: file is not a database"
     assert (done.exit_code, facts["reports"], done.stderr) == (0, [said], f"note: {said}\n")
+
+
+def remove_store(directory):
+    for path in directory.glob("runs.db*"):
+        path.unlink()
+
+
+def condemn_store(directory):
+    FilePlace(directory).condemn()
+
+
+@pytest.mark.parametrize("name", ["plain", "two\nlines", "it cannot be used: ever"])
+@pytest.mark.parametrize(
+    ("harm", "why"), [(remove_store, "it is missing"), (condemn_store, "it was found damaged")]
+)
+def test_why_a_run_store_is_built_anew_does_not_depend_on_its_path(
+    fusee, tmp_path, name, harm, why
+):
+    fill(tmp_path / name, 3)
+    harm(tmp_path / name)
+
+    facts, _ = facts_of(fusee, tmp_path / name)
+
+    assert facts["reports"] == [
+        f"the run store will be built anew from the log at the next open: {why}"
+    ]
+
+
+def test_nothing_is_said_of_a_run_store_that_was_not_written_to_yet(fusee, tmp_path):
+    fill(tmp_path, 3)
+    remove_store(tmp_path)
+    group_id = bytes.fromhex(facts_of(fusee, tmp_path)[0]["group_id"])
+    open_database(FilePlace(tmp_path), group_id, base_op=0).close()
+
+    assert facts_of(fusee, tmp_path)[0]["reports"] == []
