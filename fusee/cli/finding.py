@@ -40,6 +40,7 @@ from fusee.search.expressions import (
     Field,
     IsNull,
     Not,
+    Order,
     Search,
     narrowed,
     text_of,
@@ -106,6 +107,13 @@ def is_there(
     if ordinal is not None:
         tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
     return any(Listing(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
+
+
+def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
+    """Return the first run of an ID behind this one that is kept, None if there is none."""
+    tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
+    query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
+    return next((row.ordinal for row in Listing(target, query).rows(1)), None)
 
 
 @click.command("list")

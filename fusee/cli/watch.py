@@ -11,7 +11,7 @@ import msgspec
 
 from fusee.admin.messages import AskRun, Shown
 from fusee.cli.exits import CommandFailed, ExitCode
-from fusee.cli.finding import is_there
+from fusee.cli.finding import kept_behind
 from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
     Seconds,
@@ -81,26 +81,35 @@ def watch(
 
 
 def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
-    """Return a run, or where that is gone the one that continues it.
-
-    A run names only its neighbours: behind a wider gap it may be of another chain.
-    """
-
-    def ask(number: int | None) -> RunInfo:
-        return target.ask(AskRun(name, number), Shown, lambda: _nobody(target.directory)).info
-
+    """Return a run, or where that is gone the first of those that continue it (CN-4)."""
     try:
-        return ask(ordinal)
+        return _ask(target, name, ordinal)
     except CommandFailed as gone:
         if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
             raise
-        if not is_there(target, name, ordinal + 1):
-            raise
-        behind = ask(ordinal + 1)
-        if behind.continues != ordinal:
+        behind = _first_behind(target, name, ordinal)
+        # A chain has no holes. An engine of an earlier release names only the run before.
+        first = None if behind is None else behind.first_of_chain or behind.continues
+        if behind is None or first is None or first > ordinal:
             raise
         print_note(f"{visible(name)}/{ordinal} is gone; run {behind.ordinal} continues it")
         return behind
+
+
+def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
+    """Return the next run that is kept; retention may take one between the list and the look."""
+    while (kept := kept_behind(target, name, ordinal)) is not None:
+        try:
+            return _ask(target, name, kept)
+        except CommandFailed as gone:
+            if gone.exit_code != ExitCode.NOT_FOUND:
+                raise
+            ordinal = kept
+    return None
+
+
+def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
+    return target.ask(AskRun(name, ordinal), Shown, lambda: _nobody(target.directory)).info
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:

@@ -101,6 +101,8 @@ class RunInfo(msgspec.Struct, frozen=True):
     journal_operations_max: int | None = None
     journal_bytes_max: int | None = None
     """The limits of the engine that answers; None where the files are read without one."""
+    first_of_chain: int | None = None
+    """The run of this ID that began the chain, where this one continues another. It may be gone."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -184,6 +186,7 @@ def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInf
         code=_code(run) if isinstance(run, Run) else None,
         continued_as=run.ordinal + 1 if run.closed_status is Status.CONTINUED else None,
         continues=None if run.continues is None else run.ordinal - 1,
+        first_of_chain=None if run.continues is None else run.first_ordinal,
         signalled=_signalled(history),
         journal_operations=history.position_last,
         journal_bytes=size_bytes_in(history),

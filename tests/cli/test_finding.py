@@ -156,6 +156,20 @@ def test_watching_goes_past_a_deleted_run_of_a_chain_and_never_to_another_chain(
     assert (without_end.exit_code, "a/5" in without_end.stdout) == (9, False)
 
 
+def test_watching_goes_past_many_deleted_runs_to_the_first_that_is_kept(fusee, tmp_path):
+    with live(tmp_path, [counts]) as owner:
+        owner.call(owner.start(counts, "a", 5).result)
+        owner.call(lambda: owner.engine.options(reuse="allow").run(counts, "a", 1))
+        fusee("runs", "delete", "a/2", "a/3", "a/4", "--dir", tmp_path)
+        past = fusee("runs", "watch", "a/1", "--dir", tmp_path)
+        fusee("runs", "delete", "a/5", "a/6", "a/7", "--dir", tmp_path)
+        without_end = fusee("runs", "watch", "a/1", "--dir", tmp_path)
+
+    assert lines_of(past) == ["a/1  continued", "a/5  continued", "a/6  completed"]
+    assert "a/2 is gone; run 5 continues it" in past.stderr
+    assert (without_end.exit_code, without_end.stdout) == (9, "a/1  continued\n")
+
+
 async def fails() -> None:
     raise ValueError("not yet")
 
