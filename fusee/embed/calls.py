@@ -127,6 +127,9 @@ class EngineCalls:
         Returns once that is durable; False if the run was gone already. Without an ordinal it is
         the newest run of the ID. Those of a list: `await engine.delete(row.id, row.ordinal)`.
 
+        In a group False does not prove that somebody else deleted it: a call that is sent again
+        after a failover may find gone what it has deleted itself. Either way the run is gone.
+
         Raises `StillRunning` for a run that is open, and `RunNotFound` where there never was one.
         """
         check_id(workflow_id, what="workflow ID")
