@@ -3,6 +3,7 @@
 demo        orders flow, the primary is killed five times, and the proofs: `make demo-cluster`
 group       starts a group, ends it, and asks its replicas how they stand
 places      where replicas live: network namespaces, or loopback ports
+ports       those ports, kept from others
 links       the network between them: cut, one-way, slow
 children    their processes
 founding    their directories

@@ -15,13 +15,14 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from cluster.local.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Sequence
@@ -29,8 +30,6 @@ if TYPE_CHECKING:
     from cluster.local.links import Address
 
 GROUP_PORT, WEB_PORT = 7001, 8000
-PLAIN_PORTS = range(21_000, 31_000)
-"""Below those that the system gives to connections: a killed replica finds its port free."""
 COMMAND_S = 60.0
 
 
@@ -62,26 +61,13 @@ class Place:
 
 def plain_places(names: Sequence[str], *, has_links: bool = True) -> list[Place]:
     """Places on loopback, each of three ports."""
-    ports = iter(_free_ports(3 * len(names)))
+    ports = iter(free_ports(3 * len(names)))
     host = "127.0.0.1"
     places: list[Place] = []
     for name in names:
         group, listens, web = (host, next(ports)), (host, next(ports)), (host, next(ports))
         places.append(Place(name, group if has_links else listens, listens, web, host))
     return places
-
-
-def _free_ports(count: int) -> list[int]:
-    found: list[int] = []
-    start = os.getpid() * 16 % len(PLAIN_PORTS)
-    for step in range(len(PLAIN_PORTS)):
-        port = PLAIN_PORTS[(start + step) % len(PLAIN_PORTS)]
-        with socket.socket() as tried, suppress(OSError):
-            tried.bind(("127.0.0.1", port))
-            found.append(port)
-        if len(found) == count:
-            return found
-    raise OSError("there are not enough free ports")
 
 
 @contextmanager

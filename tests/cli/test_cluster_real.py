@@ -12,13 +12,13 @@ from threading import Event, Thread
 
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee.io.clock import SystemClock
 from fusee.io.file_device import FileDevice
 from fusee.io.member import open_member
 from fusee.io.methods import candidate_methods
 from fusee.io.submitter import Submitter
 from tests.support import dev_shop as shop
-from tests.support.clusters import free_ports
 from tests.support.owners import live
 
 pytestmark = pytest.mark.real

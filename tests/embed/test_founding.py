@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee import (
     Cluster,
     Context,
@@ -25,7 +26,7 @@ from fusee.embed.assembly import Assembly, Opening, Wake, assemble_directory
 from fusee.embed.founding import Founding
 from fusee.embed.programs import Registry
 from tests.support.aio import in_loop
-from tests.support.clusters import NAMES, free_addresses, free_ports
+from tests.support.clusters import NAMES, free_addresses
 from tests.support.clusters import found as made
 from tests.support.trimmed import trim
 

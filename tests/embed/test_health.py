@@ -7,6 +7,7 @@ import json
 
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, workflow
 from fusee.admin import caller
 from fusee.admin.health import PROBES
@@ -18,7 +19,7 @@ from fusee.io.surroundings import Surroundings
 from fusee.wire.operators import Drain
 from tests.admin.scrapes import Scrape
 from tests.support.aio import in_loop
-from tests.support.clusters import NAMES, free_addresses, free_ports, replicas
+from tests.support.clusters import NAMES, free_addresses, replicas
 from tests.support.probes import ask, probe, until_code, until_said
 
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, Signal, workflow
 from tests.embed.test_founding import found
 from tests.support.aio import in_loop
-from tests.support.clusters import free_ports
 
 pytestmark = pytest.mark.real
 approved = Signal[str]("approved")

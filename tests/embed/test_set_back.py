@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, workflow
 from fusee.admin.asked import Heard
 from fusee.admin.group_view import ReasonCode
@@ -13,7 +14,7 @@ from fusee.admin.judgement import judge
 from fusee.base.errors import DirectoryRefused
 from fusee.io.member import MemberBarred
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, free_ports, replicas
+from tests.support.clusters import NAMES, Replicas, replicas
 from tests.support.trimmed import killed
 
 pytestmark = pytest.mark.real

@@ -10,6 +10,7 @@ from random import Random
 import msgspec
 import pytest
 
+from cluster.local.ports import free_ports
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
 from fusee.io.lines import Lines
 from fusee.io.peers import Peers
@@ -20,7 +21,6 @@ from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
 from fusee.wire.hello import STRANGERS_FROM, Purpose, Refusal
 from fusee.wire.session import Session
 from tests.support.aio import in_loop, spin, until
-from tests.support.clusters import free_ports
 from tests.wire.groups import blank, members, replica
 
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
-import sys
-from collections import deque
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Never
 
+from cluster.local.ports import free_ports
 from fusee import Cluster, Engine
 from fusee.admin.caller import ask
 from fusee.base.addresses import split_address
@@ -30,30 +28,6 @@ from fusee.wire.operators import Answer, AskStanding, HandOver, Standing
 from tests.support.timings import PATIENT
 
 NAMES = ("a", "b", "c")
-RESERVED_MAX = 64
-"""A test needs a few."""
-
-
-_reserved: deque[int] = deque()
-"""Sockets that keep ports, the oldest first."""
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports at which nobody listens, and which the system gives to nobody else meanwhile.
-
-    A bound socket that does not listen is in no listener's way on Linux, but keeps its port from
-    connections, and from those who ask for any port, also while its replica is closed.
-    """
-    ports: list[int] = []
-    for _ in range(count):
-        one = socket.socket()
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        one.bind(("127.0.0.1", 0))
-        ports.append(one.getsockname()[1])
-        _reserved.append(one.detach())
-    while len(_reserved) > (RESERVED_MAX if sys.platform == "linux" else 0):
-        os.close(_reserved.popleft())
-    return ports
 
 
 def free_addresses() -> dict[str, str]:

@@ -1,0 +1,52 @@
+"""Loopback ports for replicas, which listen only later, and not while they are dead."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+from collections import deque
+from contextlib import suppress
+
+RESERVED_MAX = 64
+"""A group needs fifteen at most."""
+LOW_PORTS = range(21_000, 31_000)
+"""Below those that the system gives to connections."""
+
+_reserved: deque[int] = deque()
+"""Sockets that keep ports, the oldest first."""
+_untried = deque(LOW_PORTS)
+_untried.rotate(-16 * os.getpid())
+
+
+def free_ports(count: int) -> list[int]:
+    """Ports at which nobody listens, and which the system gives to nobody else meanwhile."""
+    return [_reserve() for _ in range(count)] if sys.platform == "linux" else _low_ports(count)
+
+
+def _reserve() -> int:
+    """Return a port that is kept from connections, and from those who ask for any port.
+
+    A bound socket that does not listen does that, and on Linux it is in no listener's way.
+    """
+    one = socket.socket()
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    one.bind(("127.0.0.1", 0))
+    port: int = one.getsockname()[1]
+    _reserved.append(one.detach())
+    if len(_reserved) > RESERVED_MAX:
+        os.close(_reserved.popleft())
+    return port
+
+
+def _low_ports(count: int) -> list[int]:
+    """Where none can be kept: each process goes round these, from a beginning of its own."""
+    found: list[int] = []
+    for _ in LOW_PORTS:
+        _untried.rotate(-1)
+        with socket.socket() as tried, suppress(OSError):
+            tried.bind(("127.0.0.1", _untried[0]))
+            found.append(_untried[0])
+        if len(found) == count:
+            return found
+    raise OSError("there are not enough free ports")
