@@ -29,6 +29,9 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from pathlib import Path
 
+if sys.platform != "win32":
+    import fcntl
+
 SQLITE_MIN = (3, 37)
 """The first one with STRICT tables. Ubuntu 22.04 has it, so nothing newer is used."""
 FILE = "runs.db"
@@ -168,15 +171,29 @@ class FilePlace:
         wal, new = self._side("-wal"), self._side("-wal.new")
         if not wal.exists():
             return
-        try:
-            new.touch(mode=0o600)
-            shutil.copyfile(wal, new)
-            with new.open("rb") as file:
-                os.fsync(file.fileno())
-            new.replace(wal)
-        finally:
-            new.unlink(missing_ok=True)  # It would keep the last room of a full disk.
+        with self._kept_from_others():
+            try:
+                new.touch(mode=0o600)
+                shutil.copyfile(wal, new)
+                with new.open("rb") as file:
+                    os.fsync(file.fileno())
+                new.replace(wal)
+            finally:
+                new.unlink(missing_ok=True)  # It would keep the last room of a full disk.
         sync_directory(self._directory)
+
+    @contextmanager
+    def _kept_from_others(self) -> Generator[None]:
+        """Take SQLite's lock of the file. Raises `OSError` where another program has it open.
+
+        That one would go on with the old WAL, and copy it into the file by the index of the new.
+        """
+        with self._path.open("r+b") as file:
+            try:
+                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except (BlockingIOError, PermissionError) as error:
+                raise OSError("another program has it open") from error
+            yield
 
     def _side(self, ending: str) -> Path:
         return self._path.with_name(self._path.name + ending)

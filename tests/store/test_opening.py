@@ -14,6 +14,7 @@ from fusee.store.places import FILE, FilePlace, file_of
 from fusee.store.reader import Reader
 from fusee.store.schema import SCHEMA_VERSION
 from sim.store.run_log import GROUP_ID, RunLog
+from tests.support.children import begin
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -272,3 +273,23 @@ def test_a_store_that_nobody_doubts_opens_where_its_wal_cannot_be_written_anew(
     (directory / f"{FILE}-wal.new").symlink_to("nowhere/copy")
 
     assert applied_op(directory, base_op=1) == before
+
+
+@pytest.mark.real
+def test_a_wal_that_another_program_has_open_stays_the_one_of_the_store(
+    directory: Path, log: RunLog
+) -> None:
+    """RS-29: that program would copy pages of the old one into the file when it ends."""
+    with begin("tests.store.reading_program", str(directory / FILE)) as reader:
+        try:
+            assert reader.stdout is not None
+            assert reader.stdout.readline() == "ready\n"
+            database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+            log.start("b")
+            database.apply([log.seal()])
+            database.close()
+        finally:
+            reader.terminate()
+        assert reader.communicate() == ("2\n", "")
+
+    assert applied_op(directory, base_op=1) == 2
