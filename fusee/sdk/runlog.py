@@ -53,7 +53,7 @@ class RunLog:
                     self.warning("%s", complaint)
                 continue
             error = context.get("exception")
-            trace = "".join(format_exception(error)) if error is not None else ""
+            trace = _trace_of(error) if error is not None else ""
             self.error("%s", f"{context.get('message')}\n{trace}".rstrip())
 
     def log(self, level: int, message: str, *args: Any) -> None:
@@ -87,6 +87,15 @@ def _formatted(message: Any, args: Any) -> str:
     except BaseException as error:
         pass_on_exit(error)
         return f"{repr_of(message)} % {repr_of(args)}: {repr_of(error)}"
+
+
+def _trace_of(error: BaseException) -> str:
+    """Return an error as Python prints it, which asks its class for attributes (UC-1)."""
+    try:
+        return "".join(format_exception(error))
+    except BaseException as raised:
+        pass_on_exit(raised)
+        return repr_of(error)
 
 
 def _always() -> bool:

@@ -89,6 +89,28 @@ async def test_a_line_that_cannot_be_formatted_does_not_fail_its_run(kind: str) 
         assert await world.engine.run(logs, "w") == "done"
 
 
+@in_loop
+async def test_an_error_that_nobody_awaits_is_told_though_it_cannot_be_formatted(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    class Answer(Exception):
+        def __getattr__(self, name: str) -> int:
+            return {"status": 503}[name]
+
+    async def asks() -> None:
+        raise Answer("busy")
+
+    @workflow
+    async def forgets(ctx: Context) -> str:
+        asyncio.get_running_loop().create_task(asks())
+        await ctx.sleep(0)
+        return "done"
+
+    async with opened(forgets) as world:
+        assert await world.engine.run(forgets, "w") == "done"
+    assert "Answer" in caplog.text
+
+
 def test_ctrl_c_in_the_class_of_a_payload_passes() -> None:
     with pytest.raises(KeyboardInterrupt):
         codec_for(Touchy, where="it").decode(b'{"kind":"ctrl-c"}')
