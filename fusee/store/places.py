@@ -17,6 +17,7 @@ from __future__ import annotations
 import os
 import shutil
 import sqlite3
+import struct
 import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Protocol
@@ -184,16 +185,19 @@ class FilePlace:
 
     @contextmanager
     def _kept_from_others(self) -> Generator[None]:
-        """Take SQLite's lock of the file. Raises `OSError` where another program has it open.
+        """Take SQLite's lock of the file. Raises `OSError` where somebody else has it open.
 
         That one would go on with the old WAL, and copy it into the file by the index of the new.
         """
         with self._path.open("r+b") as file:
             try:
-                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                _lock_whole(file.fileno(), is_held=True)
             except (BlockingIOError, PermissionError) as error:
-                raise OSError("another program has it open") from error
-            yield
+                raise OSError("somebody else has it open") from error
+            try:
+                yield
+            finally:  # Closing is not enough: a child that was forked meanwhile has the descriptor.
+                _lock_whole(file.fileno(), is_held=False)
 
     def _side(self, ending: str) -> Path:
         return self._path.with_name(self._path.name + ending)
@@ -253,6 +257,15 @@ class Connection(sqlite3.Connection):
     def __del__(self) -> None:
         with suppress(sqlite3.ProgrammingError):  # It was never opened.
             self.close()
+
+
+def _lock_whole(fd: int, *, is_held: bool) -> None:
+    if sys.platform == "linux":
+        # Of the descriptor, not of the process: so it meets the application's own connections too.
+        kind = fcntl.F_WRLCK if is_held else fcntl.F_UNLCK
+        fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi0q", kind, 0, 0, 0, 0))
+    else:
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB if is_held else fcntl.LOCK_UN)
 
 
 def _connect(name: str) -> Connection:

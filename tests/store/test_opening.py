@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import shutil
 import sqlite3
+import sys
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import pytest
@@ -291,5 +293,20 @@ def test_a_wal_that_another_program_has_open_stays_the_one_of_the_store(
         finally:
             reader.terminate()
         assert reader.communicate() == ("2\n", "")
+
+    assert applied_op(directory, base_op=1) == 2
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="elsewhere a process does not meet its locks")
+def test_a_wal_that_the_application_has_open_stays_the_one_of_the_store(
+    directory: Path, log: RunLog
+) -> None:
+    with closing(sqlite3.connect(directory / FILE)) as reader:
+        assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(1,)]
+        database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+        log.start("b")
+        database.apply([log.seal()])
+        database.close()
+        assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(2,)]
 
     assert applied_op(directory, base_op=1) == 2
