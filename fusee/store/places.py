@@ -20,6 +20,7 @@ import sqlite3
 import struct
 import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.errors import DirectoryRefused
@@ -28,7 +29,6 @@ from fusee.io.directory import sync_directory
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
     from contextlib import AbstractContextManager
-    from pathlib import Path
 
 if sys.platform != "win32":
     import fcntl
@@ -189,6 +189,9 @@ class FilePlace:
 
         That one would go on with the old WAL, and copy it into the file by the index of the new.
         """
+        if _is_open_here(self._path):
+            # Not even tried: closing a descriptor ends all locks that the process has of its file.
+            raise OSError("somebody else in this process has it open")
         with self._path.open("r+b") as file:
             try:
                 _lock_whole(file.fileno(), is_held=True)
@@ -257,6 +260,17 @@ class Connection(sqlite3.Connection):
     def __del__(self) -> None:
         with suppress(sqlite3.ProgrammingError):  # It was never opened.
             self.close()
+
+
+def _is_open_here(path: Path) -> bool:
+    """Return whether this process has a descriptor of a file, where the system lists them."""
+    wanted = path.stat()
+    with suppress(FileNotFoundError):
+        for listed in Path("/dev/fd").iterdir():
+            with suppress(OSError):  # It is closed by now, as that of the list itself.
+                if os.path.samestat(os.fstat(int(listed.name)), wanted):
+                    return True
+    return False
 
 
 def _lock_whole(fd: int, *, is_held: bool) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import sqlite3
-import sys
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -297,7 +296,6 @@ def test_a_wal_that_another_program_has_open_stays_the_one_of_the_store(
     assert applied_op(directory, base_op=1) == 2
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="elsewhere a process does not meet its locks")
 def test_a_wal_that_the_application_has_open_stays_the_one_of_the_store(
     directory: Path, log: RunLog
 ) -> None:
@@ -310,3 +308,24 @@ def test_a_wal_that_the_application_has_open_stays_the_one_of_the_store(
         assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(2,)]
 
     assert applied_op(directory, base_op=1) == 2
+
+
+@pytest.mark.real
+def test_a_program_that_comes_and_goes_takes_no_wal_from_a_store_that_the_application_had_open(
+    directory: Path, log: RunLog, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    """RS-29: it would take itself for the last one, had this process lost its locks."""
+    with closing(sqlite3.connect(directory / FILE, isolation_level=None)) as reader:
+        reader.execute("BEGIN")  # So a savepoint is in the WAL only.
+        assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(1,)]
+        with closing(open_database(FilePlace(directory), GROUP_ID, base_op=1)) as database:
+            with begin("tests.store.reading_program", str(directory / FILE)) as other:
+                assert other.stdout is not None
+                assert other.stdout.readline() == "ready\n"
+                other.terminate()
+                assert other.communicate() == ("1\n", "")
+            log.start("b")
+            database.apply([log.seal()], is_savepoint=True)
+            killed = shutil.copytree(directory, tmp_path_factory.mktemp("killed") / "store")
+
+    assert applied_op(killed, base_op=2) == 2
