@@ -214,6 +214,7 @@ async def assemble_directory(
     directory = Directory.acquire(path)
     path = directory.path  # The application may go to another working directory.
     device: FileDevice | None = None
+    assembly: Assembly | None = None
     try:
         calibration = await beside(lambda: calibrate(path), "fusee-calibration", run_aside, wake)
         device = FileDevice(path, calibration.method, calibration.flush_ns)
@@ -228,6 +229,8 @@ async def assemble_directory(
     except BaseException as error:
         if isinstance(error, StillWorking):
             directory.withhold_release("a measurement of its disk has not returned")
+        if assembly is not None and assembly.stored is not None:
+            assembly.stored.close()
         abandon(directory, device)
         if isinstance(error, OSError | sqlite3.OperationalError):
             raise _refusal(path, error) from error
@@ -301,8 +304,13 @@ def assemble_on(
     # The newest batch may lie in a segment that was not read.
     ts_us = max(recovered.ts_us, stored.database.state.ts_us)
     fast = 0 < device.flush_ns <= FAST_FLUSH_NS
+    try:
+        state = _lead_new_view(log, ts_us)
+    except BaseException:
+        stored.close()  # The error would keep it open, while the next opening needs it alone.
+        raise
     return Assembly(
-        LocalNode(_lead_new_view(log, ts_us), log, clock),
+        LocalNode(state, log, clock),
         stored.recovery.finish(),
         SEAL_FAST_S if fast else SEAL_SLOW_S,
         (*recovered.reports, *_clock_reports(ts_us, clock)),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import sqlite3
+from contextlib import closing
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -89,3 +91,26 @@ def test_a_list_that_finds_no_descriptor_says_so_and_the_next_one_is_answered(tm
             assert [row.id async for row in engine.runs()] == ["one"]
 
     asyncio.run(main())
+
+
+@pytest.mark.real
+@in_loop
+async def test_an_opening_that_finds_no_descriptor_lets_go_of_the_store(tmp_path):
+    """RS-29: else the next one would not write its WAL anew, and refuse one with a mark."""
+    async with Engine.open(tmp_path, workflows=[count_up]) as engine:
+        await engine.run(count_up, "one", 1)
+    refusals: list[Exception] = []  # They keep whatever their frames have.
+    for left in count(4):
+        try:
+            with no_descriptors_left(but=left):
+                await (engine := Engine.open(tmp_path, workflows=[count_up])).__aenter__()
+        except DirectoryRefused as refusal:
+            refusals.append(refusal)
+            with closing(sqlite3.connect(tmp_path / FILE, timeout=0)) as alone:
+                alone.execute("PRAGMA locking_mode = EXCLUSIVE")
+                assert alone.execute("SELECT count(*) FROM runs").fetchall() == [(1,)]
+        else:
+            await engine.close()
+            break
+
+    assert refusals
