@@ -20,7 +20,9 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 from fusee.base.durations import to_us
 from fusee.base.exceptions import add_note
+from fusee.base.limits import FRAME_BYTES_MAX, MIB
 from fusee.embed.programs import Registry
+from fusee.log.segment import SegmentSizes
 from fusee.record.payload import forget_codecs
 from fusee.sdk.retry import Duration
 from fusee.sdk.step import spec_of
@@ -38,7 +40,7 @@ from fusee.testing.scheduler import START_US
 from fusee.testing.seeds import stream
 from fusee.testing.stubs import Stub, StubCall, place_of
 from fusee.testing.verdicts import with_unheard
-from fusee.testing.world import Settings, Watcher, World
+from fusee.testing.world import SMALL, Settings, Watcher, World
 
 if TYPE_CHECKING:
     from fusee.engine.run import Run
@@ -50,6 +52,8 @@ PARK_AFTER_AGE = 1 / 16
 """A run is parked if it sleeps for this part of the world's age, or twice that."""
 EVICTED_TURNS = 50
 """Runs with more turns are evicted less often, so that no more than these are replayed."""
+SIZES = SegmentSizes(SMALL.first_bytes, FRAME_BYTES_MAX + MIB)
+"""Most scenarios need the first segment only. Any frame fits the others, as on a real disk."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -88,7 +92,7 @@ class Simulator:
             seed,
             self._boot,
             plan=self.faults.plan(stream(seed, "faults")),
-            settings=Settings(),
+            settings=Settings(sizes=SIZES),
             watcher=self._idle,
             events_max=_check_events(events_max),
         )

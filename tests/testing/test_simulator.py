@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from fusee import AlreadyRunning, WorkflowFailed
+from fusee import AlreadyRunning, Context, WorkflowFailed, workflow
+from fusee.base.limits import KIB, PAYLOAD_BYTES_MAX
 from fusee.testing import Faults, Simulator, Stub
 from tests.testing import shop
 from tests.testing.shop import Declined, Order, Quote, Receipt, checkout, review, subscription
@@ -220,3 +221,18 @@ def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
         pytest.skip(f"no Python {version} with Fusee's dependencies on this machine")
 
     assert hashes_by(python, "1") == str([hash_of(seed) for seed in SEEDS])
+
+
+@workflow
+async def measures(ctx: Context, text: str) -> int:
+    return len(text)
+
+
+def test_a_payload_that_an_engine_takes_fits_the_simulated_disk() -> None:
+    size = PAYLOAD_BYTES_MAX - KIB
+
+    async def scenario(sim: Simulator) -> int:
+        run = await sim.engine.start(measures, "m-1", "x" * size)
+        return await run.result(timeout=5)
+
+    assert Simulator([measures]).run(scenario) == size
