@@ -17,7 +17,6 @@ from __future__ import annotations
 import os
 import shutil
 import sqlite3
-import struct
 import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from pathlib import Path
@@ -194,13 +193,10 @@ class FilePlace:
             raise OSError("somebody else in this process has it open")
         with self._path.open("r+b") as file:
             try:
-                _lock_whole(file.fileno(), is_held=True)
+                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except (BlockingIOError, PermissionError) as error:
-                raise OSError("somebody else has it open") from error
-            try:
-                yield
-            finally:  # Closing is not enough: a child that was forked meanwhile has the descriptor.
-                _lock_whole(file.fileno(), is_held=False)
+                raise OSError("another program has it open") from error
+            yield
 
     def _side(self, ending: str) -> Path:
         return self._path.with_name(self._path.name + ending)
@@ -271,15 +267,6 @@ def _is_open_here(path: Path) -> bool:
                 if os.path.samestat(os.fstat(int(listed.name)), wanted):
                     return True
     return False
-
-
-def _lock_whole(fd: int, *, is_held: bool) -> None:
-    if sys.platform == "linux":
-        # Of the descriptor, not of the process: so it meets the application's own connections too.
-        kind = fcntl.F_WRLCK if is_held else fcntl.F_UNLCK
-        fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi0q", kind, 0, 0, 0, 0))
-    else:
-        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB if is_held else fcntl.LOCK_UN)
 
 
 def _connect(name: str) -> Connection:
