@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.directory import sync_directory
+from fusee.store import inherited
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
@@ -122,8 +123,10 @@ class FilePlace:
             _unmarked.discard(self._path)
             os.close(os.open(self._path, os.O_CREAT | os.O_WRONLY, 0o600))
             sync_directory(self._directory)
+        inherited.check_not_inherited(self._path)
         connection = _connect(self.name)
         connection.around_close = self._sparing_the_file
+        inherited.opened(connection, self._path)
         return connection
 
     @contextmanager
@@ -137,6 +140,7 @@ class FilePlace:
             yield
 
     def _reading(self, how: str) -> closing[sqlite3.Connection]:
+        inherited.check_not_inherited(self._path)
         return closing(sqlite3.connect(f"{self._path.absolute().as_uri()}?{how}", uri=True))
 
     def peek(self) -> Iterator[sqlite3.Connection]:
@@ -248,7 +252,9 @@ class Connection(sqlite3.Connection):
     """What its place does around its end."""
 
     def close(self) -> None:
-        """Let go of the database."""
+        """Let go of the database, unless it is that of a parent (RS-31)."""
+        if not inherited.let_go(self):
+            return
         around, self.around_close = self.around_close, nullcontext
         with around():
             super().close()
