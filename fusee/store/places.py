@@ -270,9 +270,15 @@ def _is_open_here(path: Path) -> bool:
     with suppress(FileNotFoundError):
         for listed in Path("/dev/fd").iterdir():
             with suppress(OSError):  # It is closed by now, as that of the list itself.
-                if os.path.samestat(os.fstat(int(listed.name)), wanted):
+                fd = int(listed.name)
+                if os.path.samestat(os.fstat(fd), wanted) and not _only_names(fd):
                     return True
     return False
+
+
+def _only_names(fd: int) -> bool:
+    """Such a descriptor can neither read nor lock: it is no connection."""
+    return sys.platform == "linux" and bool(fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_PATH)
 
 
 def _connect(name: str) -> Connection:
