@@ -93,10 +93,15 @@ class Doorway:
         loop = asyncio.get_running_loop()
         while True:
             try:
-                came, address = await loop.sock_accept(listener)
+                # Not `sock_accept`: cancelled just after it has accepted, it drops the socket.
+                came, address = listener.accept()
+            except BlockingIOError:
+                await _readable(listener)
+                continue
             except OSError:  # It has left already, or there are too many descriptors.
                 await asyncio.sleep(AGAIN_S)
                 continue
+            came.setblocking(False)
             if len(self._coming) >= HANDSHAKES_MAX:
                 # The oldest goes: a member is done at once, and must not be kept out by others.
                 oldest = next(iter(self._coming))
@@ -134,15 +139,20 @@ class Doorway:
 
 async def _first_byte(came: socket.socket) -> bytes:
     """Return the first byte and leave it to be read; none where the caller leaves before it."""
-    loop, is_there = asyncio.get_running_loop(), asyncio.Event()
-    loop.add_reader(came.fileno(), is_there.set)
+    await _readable(came)
     try:
-        await is_there.wait()
         return came.recv(1, socket.MSG_PEEK)
     except OSError:
         return b""
+
+
+async def _readable(sock: socket.socket) -> None:
+    loop, is_there = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(sock.fileno(), is_there.set)
+    try:
+        await is_there.wait()
     finally:
-        loop.remove_reader(came.fileno())
+        loop.remove_reader(sock.fileno())
 
 
 def _bind(places: Iterable[tuple[int, tuple[Any, ...]]]) -> list[socket.socket]:

@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import socket
+import ssl
 from contextlib import suppress
 
 import pytest
@@ -83,3 +84,20 @@ async def test_who_comes_while_the_door_closes_is_let_in_or_hung_up_on(turns: in
         await asyncio.sleep(0)
         with suppress(ConnectionResetError):
             assert caller.recv(1) == b""
+
+
+@pytest.mark.parametrize("turns", range(6))
+@in_loop
+async def test_who_comes_while_a_door_with_tls_closes_leaves_no_socket_behind(turns: int, recwarn):
+    door = Doorway(asyncio.Protocol, pytest.fail, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), 300)
+    port = await door.open("127.0.0.1", 0)
+    await asyncio.sleep(0)  # It finds nobody, and waits.
+    with socket.create_connection(("127.0.0.1", port), timeout=1) as caller:
+        for _ in range(turns):
+            await asyncio.sleep(0)
+
+        await door.close()
+
+        with suppress(ConnectionResetError):
+            assert caller.recv(1) == b""
+    assert [str(warning.message) for warning in recwarn] == []
