@@ -295,8 +295,7 @@ def _name_holder(lock_fd: int) -> None:
 
 
 def _id_of(fds: tuple[int, ...]) -> tuple[int, int]:
-    status = os.fstat(fds[0])
-    return status.st_dev, status.st_ino
+    return fork.identity(fds[0])
 
 
 def sync_directory(path: Path) -> None:

@@ -33,7 +33,7 @@ def keep_from_children(fd: int) -> None:
     One that outlives this process, as workers of a pool do, would hold its port and connections.
     """
     with suppress(OSError):  # It is closed already.
-        _kept[fd] = _identity(fd)
+        _kept[fd] = identity(fd)
 
 
 def forget(fd: int) -> None:
@@ -41,16 +41,17 @@ def forget(fd: int) -> None:
     _kept.pop(fd, None)
 
 
-def _identity(fd: int) -> tuple[int, int]:
-    status = os.fstat(fd)
+def identity(file: int | os.PathLike[str]) -> tuple[int, int]:
+    """Return device and inode: what a descriptor or a name leads to, in parent and child alike."""
+    status = os.stat(file)
     return status.st_dev, status.st_ino
 
 
 def _leave_sockets() -> None:
     """Their numbers stay taken: what has them here would else close whatever gets them next."""
-    for fd, identity in _kept.items():
+    for fd, kept in _kept.items():
         with suppress(OSError):
-            if _identity(fd) == identity:
+            if identity(fd) == kept:
                 os.close(fd)  # First: there may be no descriptor left for another file.
                 nowhere = os.open(os.devnull, os.O_RDWR)
                 if nowhere != fd:

@@ -24,7 +24,7 @@ _inherited: dict[sqlite3.Connection, tuple[int, int]] = {}
 def opened(connection: sqlite3.Connection, path: Path) -> None:
     """Note a connection to a file."""
     with suppress(FileNotFoundError):  # Then nobody finds it by that name any more.
-        _own[connection] = _identity(path)
+        _own[connection] = fork.identity(path)
 
 
 def let_go(connection: sqlite3.Connection) -> bool:
@@ -35,16 +35,11 @@ def let_go(connection: sqlite3.Connection) -> bool:
 
 def check_not_inherited(path: Path) -> None:
     """Raise `DirectoryRefused` for a file of which this process would take no lock."""
-    if _inherited and _identity(path) in _inherited.values():
+    if _inherited and fork.identity(path) in _inherited.values():
         raise DirectoryRefused(
             f"{path} was open when this process was forked, so SQLite cannot lock it here. Fork"
             " before any engine opens it, or start the process anew (multiprocessing: 'spawn')"
         )
-
-
-def _identity(path: Path) -> tuple[int, int]:
-    status = path.stat()
-    return status.st_dev, status.st_ino
 
 
 def _keep_open_in_child() -> None:
