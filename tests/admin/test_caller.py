@@ -14,8 +14,8 @@ import pytest
 from fusee.admin.asked import Heard, Trouble, Unheard
 from fusee.admin.caller import NoAnswer, ask_group
 from fusee.admin.caller import ask as ask_for
-from fusee.base.limits import VISITS_MAX
-from fusee.wire.frame import HEADER_SIZE, FrameDecoder, FrameKind, encode_frame
+from fusee.base.limits import MIB, VISITS_MAX
+from fusee.wire.frame import HEADER_SIZE, FrameDecoder, FrameKind, encode_frame, encode_parts
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.operators import AskHistory, AskStanding, No, decode_answer, encode
 from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
@@ -228,9 +228,14 @@ async def test_more_visitors_than_there_is_room_for_are_hung_up_on():
 
 @in_loop
 async def test_an_answer_on_its_way_is_delivered_when_the_replica_closes():
-    async with listening(GivenDesk(lambda question: standing(0))) as address:
+    answer = No("not_leading", "x" * 16 * MIB)  # More than the system's buffers take.
+    async with listening(GivenDesk(lambda question: answer)) as address:
         reader, writer = await asyncio.open_connection(*address.split(":"))
         writer.write(HELLO + QUESTION)
-        await reader.readuntil(b"1.0.3")
-    await reader.read()
+        begun = await reader.readuntil(b"not_leading")
+        rest = asyncio.create_task(reader.read())
+    received = begun + await rest
     writer.close()
+
+    is_whole = received.endswith(b"".join(encode_parts(encode(answer))))
+    assert is_whole, f"only {len(received):,} bytes came"
