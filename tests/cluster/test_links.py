@@ -115,5 +115,6 @@ def test_a_slow_link_delays_what_passes():
 
 @in_loop
 async def test_links_that_end_while_they_carry_a_connection_end_in_silence():
+    """`in_loop` fails a test whose loop has logged an error."""
     async with connected() as (_, ends):
         await both_ways(ends)
