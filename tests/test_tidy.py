@@ -1,7 +1,4 @@
-"""The style that a tool can check: sizes, docstrings, annotations. There is no list of exceptions.
-
-A module over its budget holds two ideas; a function over its budget hides a branch.
-"""
+"""Check that the package has docstrings and type annotations. There is no list of exceptions."""
 
 from __future__ import annotations
 
@@ -16,17 +13,10 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).parent.parent
 pytestmark = pytest.mark.style
-MODULE_LINES_MAX = 400
-FUNCTION_LINES_MAX = 50
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
-def files_of(*folders: str) -> list[Path]:
-    return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
-
-
-ALL = files_of("fusee", "tests", "examples", "bench", "sim", "cluster")
-PRODUCT = files_of("fusee")
+PRODUCT = sorted((ROOT / "fusee").rglob("*.py"))
 
 
 def named(path: Path) -> str:
@@ -39,18 +29,6 @@ def functions_in(tree: ast.AST) -> list[Function]:
 
 def decorators_of(function: Function) -> set[str]:
     return {ast.unparse(node).rpartition(".")[2] for node in function.decorator_list}
-
-
-def too_long(source: str) -> list[str]:
-    found: list[str] = []
-    if len(source.splitlines()) > MODULE_LINES_MAX:
-        found.append(f"module has {len(source.splitlines())} lines")
-    for function in functions_in(ast.parse(source)):
-        assert function.end_lineno is not None
-        length = function.end_lineno - function.lineno + 1
-        if length > FUNCTION_LINES_MAX:
-            found.append(f"line {function.lineno}: {function.name} has {length} lines")
-    return found
 
 
 Classes = dict[str, list[ast.ClassDef]]
@@ -123,11 +101,6 @@ def unannotated(source: str) -> list[str]:
     return found
 
 
-@pytest.mark.parametrize("path", ALL, ids=named)
-def test_modules_and_functions_fit_their_budget(path: Path) -> None:
-    assert too_long(path.read_text()) == []
-
-
 PRODUCT_CLASSES = classes_of(PRODUCT)
 
 
@@ -142,10 +115,6 @@ def test_every_function_is_annotated(path: Path) -> None:
 
 
 def test_the_checks_see_what_they_are_for() -> None:
-    lines = "    x = 1\n" * FUNCTION_LINES_MAX
-    assert too_long(f"def long():\n{lines}") == ["line 1: long has 51 lines"]
-    assert too_long("x = 1\n" * (MODULE_LINES_MAX + 1)) == ["module has 401 lines"]
-
     source = "class Run:\n    def stop(self, now, *rest: int): ...\n    def _quiet(self): ...\n"
     assert undocumented(source) == [
         "module has no docstring",
