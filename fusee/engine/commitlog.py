@@ -85,6 +85,14 @@ class CommitLog(Protocol):
         ...
 
     @property
+    def format_level(self) -> int:
+        """The format level that the group has committed, as far as this replica knows (K-4).
+
+        It never falls. See `fusee.base.format_levels` for what each level permits.
+        """
+        ...
+
+    @property
     def pressure(self) -> Pressure:
         """How much work the log still takes."""
         ...

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BYTES_MAX
 from fusee.engine.commitlog import Pressure, Stopped
 from fusee.node.clock_jumps import JUMP_US, ClockJumps
@@ -23,6 +24,8 @@ class EngineLog:
         self.stopped: Stopped | None = None
         self.pressure = Pressure.NONE
         self.is_full = False
+        self.format_level: int = NEWEST_LEVEL
+        """See `CommitLog.format_level`."""
         self._is_slowed = False
         self.recent_us: int = ts_us
         self.batches_written: int = 0
