@@ -48,7 +48,9 @@ class Marking:
         """Behind the mark that lies there the next one is on its way."""
         self._marked_us = 0
         self._has_failed = False
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer: asyncio.Handle | None = None
+        self._timer_due_s = 0.0
+        """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
         # Nothing may be written for days. Not at once: damage in the store must not end an opening.
         self._look_in(0)
 
@@ -60,7 +62,7 @@ class Marking:
             self._marked_bytes = marked_bytes
         if self._timer is None:
             self._plan()
-        elif self._timer.when() > self._loop.time() + LOOK_S:
+        elif self._timer_due_s > self._loop.time() + LOOK_S:
             self._look_in(LOOK_S)
 
     def mark_now(self) -> None:
@@ -69,7 +71,8 @@ class Marking:
 
     def _look_in(self, delay_s: float) -> None:
         self.close()
-        self._timer = self._loop.call_later(min(delay_s, DELAY_S_MAX), self._plan)
+        self._timer_due_s = self._loop.time() + min(delay_s, DELAY_S_MAX)
+        self._timer = self._loop.call_at(self._timer_due_s, self._plan)
 
     def _plan(self) -> None:
         """Have the log marked if a run is over, or see when the first one will be."""

@@ -126,7 +126,9 @@ class Keeper:
         self._lag = Lag(applied_op, self._saved_ns)
         self._working: Aside | None = None
         self._done: _Done | None = None
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer: asyncio.Handle | None = None
+        self._timer_due_s = 0.0
+        """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
         self._waiting: list[tuple[int, Then]] = []
         self._is_closed = False
 
@@ -239,12 +241,13 @@ class Keeper:
             delay_s = SAVEPOINT_S
         else:
             return
-        due = self._loop.time() + delay_s
+        due_s = self._loop.time() + delay_s
         if self._timer is not None:
-            if self._timer.when() <= due:
+            if self._timer_due_s <= due_s:
                 return
             self._timer.cancel()
-        self._timer = self._loop.call_at(due, self._begin)
+        self._timer_due_s = due_s
+        self._timer = self._loop.call_at(due_s, self._begin)
 
     def _stop_timer(self) -> None:
         if self._timer is not None:
