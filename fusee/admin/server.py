@@ -126,7 +126,8 @@ class AdminServer:
         """Close a forked child's copies: in it they would outlive the owner."""
         for held in (self._listener, *self._calls.values()):
             if held is not None:
-                held.close()
+                # uvloop postpones `close()` for as long as the socket has a reader.
+                os.close(held.detach())
         # Not through the loop: it shares its selector with the parent.
         self._listener = None
         self._calls.clear()
