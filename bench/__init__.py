@@ -1,1 +1,1 @@
-"""Benchmarks: every figure is a ratio to what the disk does, both taken in one run."""
+"""Benchmarks. README.md in this directory lists them, and METHOD.md explains how they measure."""

@@ -1,7 +1,7 @@
-"""`python -m bench`: every measurement of this folder, and whether it reaches what it must.
+"""Measure Fusee and check each figure against its bound.
 
-Each row runs in a process of its own, so that no row pays for another's garbage, and a row
-that breaks takes no other with it.
+By default this measures the timed ratios, in about three minutes. `--only scale` measures the
+engine with a long log and very many runs. The exit code is 1 if a bound is missed.
 """
 
 from __future__ import annotations
@@ -17,31 +17,19 @@ from time import perf_counter
 
 import msgspec
 
+from bench import ratios
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.rows import Row, checked, exit_code, failed_row, table
 
-NAMES = (
-    "chain",
-    "many",
-    "read_only",
-    "second_load",
-    "host_timer",
-    "reopen",
-    "parked",
-    "stored",
-    "beside",
-    "store_cost",
-    "submit_switch",
-    "replicated",
-)
-"""Modules with `measure(place, quick=...) -> list[Row]`, in the order they run."""
-MODULES = {name: f"bench.{name}" for name in NAMES} | {"submit_switch": "bench.switch_over"}
+SCALE = ("reopen", "parked", "stored", "beside")
+"""Modules with `measure(place, quick=...) -> list[Row]`. Each runs in a process of its own."""
+SETS = {"ratios": ratios.NAMES, "scale": SCALE}
 TIMEOUT_S = 900.0
 
 
 def child(name: str, place: Path, *, quick: bool) -> None:
     """Measure one module and print its rows as JSON."""
-    rows = importlib.import_module(MODULES[name]).measure(place, quick=quick)
+    rows = importlib.import_module(f"bench.{name}").measure(place, quick=quick)
     sys.stdout.buffer.write(msgspec.json.encode([checked(row) for row in rows]))
 
 
@@ -64,10 +52,11 @@ def run_child(name: str, place: Path, *, quick: bool) -> list[Row]:
     return msgspec.json.decode(done.stdout, type=list[Row])
 
 
-def measure_all(names: list[str], place: Path, *, quick: bool) -> list[Row]:
-    """Run the named modules, one after the other."""
-    rows: list[Row] = []
-    for name in names:
+def measure_all(selection: list[str], place: Path, *, quick: bool) -> list[Row]:
+    """Measure the selected ratios, modules and sets, one after the other."""
+    names = [name for chosen in selection for name in SETS.get(chosen, [chosen])]
+    rows = ratios.measure(names, place, quick=quick)
+    for name in filter(names.__contains__, SCALE):
         begun = perf_counter()
         print(f"{name} ...", end=" ", file=sys.stderr, flush=True)
         rows += run_child(name, place, quick=quick)
@@ -90,10 +79,10 @@ def run(options: argparse.Namespace, place: Path) -> int:
     if said := warning(facts["foreign_cpu_before"], facts["load_average"][0]):
         print(said)
     if options.quick:
-        print("--quick: short rounds; good to see that it works, not to quote")
+        print("--quick: a smoke test with short rounds; do not quote these figures")
     print(flush=True)
     share, begun = CpuShare(), perf_counter()
-    rows = measure_all(options.only or list(NAMES), place, quick=options.quick)
+    rows = measure_all(options.only or ["ratios"], place, quick=options.quick)
     facts |= {
         "foreign_cpu_during": share.foreign(),
         "seconds": round(perf_counter() - begun, 1),
@@ -115,10 +104,17 @@ def parse() -> argparse.Namespace:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument("--dir", type=Path, help="measure on the disk of this directory")
-    parser.add_argument("--quick", action="store_true", help="about 20 s, short rounds")
-    parser.add_argument("--only", action="append", choices=NAMES, help="one of them; may repeat")
+    parser.add_argument("--quick", action="store_true", help="a smoke test with short rounds")
+    choices = [*SETS, *ratios.NAMES, *SCALE]
+    parser.add_argument(
+        "--only",
+        action="append",
+        choices=choices,
+        metavar="NAME",
+        help=f"measure only this; may be repeated. One of: {', '.join(choices)}",
+    )
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write the result here")
-    parser.add_argument("--child", choices=NAMES, help=argparse.SUPPRESS)
+    parser.add_argument("--child", choices=SCALE, help=argparse.SUPPRESS)
     return parser.parse_args()
 
 
@@ -128,16 +124,13 @@ def main() -> int:
         child(options.child, options.dir, quick=options.quick)
         return 0
     above = options.dir if options.dir is not None else Path.cwd()
-    if not os.access(above, os.W_OK):
-        print(f"{above}: not a directory that can be written; name one with --dir", file=sys.stderr)
-        return 2
     try:
         check_disk(above)
     except NotADisk as error:
         print(error, file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(dir=above, prefix=".fusee-bench-") as place:
-        return run(options, Path(place))
+        return run(options, Path(place).resolve())
 
 
 if __name__ == "__main__":

@@ -20,17 +20,18 @@ waits for its turn, and that wait is counted as ours."""
 
 
 class NotADisk(Exception):
-    """Nothing on this file system survives the power, so no flush of it means anything."""
+    """Durable writes cannot be measured in this directory. The message says what to do."""
 
 
 def check_disk(directory: Path) -> None:
-    """Raise `NotADisk` with what to do."""
+    """Raise `NotADisk` unless the directory is writable and on a real disk."""
+    if not (directory.is_dir() and os.access(directory, os.W_OK)):
+        raise NotADisk(f"{directory} is not a writable directory; name one with --dir")
     mount = find_mount(directory)
     if mount.fs_type in IN_MEMORY:
         raise NotADisk(
             f"{directory} is on {mount.fs_type}, which is memory: a flush there costs nothing and "
-            "every ratio would be wrong. Name a directory on a real disk: "
-            "python -m bench --dir /var/tmp"
+            "every ratio would be wrong. Name a directory on a real disk with --dir"
         )
 
 
@@ -119,5 +120,6 @@ def warning(foreign: float, load: float) -> str:
         return ""
     return (
         f"WARNING: the machine is busy (load {load:.1f}, others use {foreign:.0%} of the CPUs). "
-        "Ratios lie then:\nwho wakes from a flush waits for a CPU. Measure again when it is quiet."
+        "A process that wakes from a flush\nthen waits for a CPU, which distorts every figure. "
+        "Measure again when the machine is quiet."
     )

@@ -26,14 +26,22 @@ from typing import NoReturn
 
 from bench.rows import Limit, Row
 from bench.stats import p50
-from bench.watch import Watched, take_store_away
 from fusee import Context, Engine, workflow
+from fusee.base.clock import Clock
+from fusee.embed.assembly import Assembly, Wake, assemble_on
+from fusee.embed.programs import Registry
+from fusee.engine.index import NothingStored
+from fusee.io.calibration import calibrate
+from fusee.io.directory import Directory
+from fusee.io.file_device import FileDevice
+from fusee.store.places import FilePlace
 
 MIB = 1 << 20
 TAIL_MIB, TAIL_MIB_QUICK = 1024, 64
 STEPS = 10
 PARKED = 1000
 OPENINGS = 3
+FRAME_MAGIC = b"FsFr"
 
 _random = random.Random(1)  # The same documents in each run.
 
@@ -103,19 +111,45 @@ async def empty(ctx: Context) -> int:
 # ------------------------------------------------------------ what the processes do
 
 
+class CountingDevice(FileDevice):
+    """Count the bytes of log frames, without the zeros that prepare a segment."""
+
+    frame_bytes = 0
+
+    def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
+        if data[:4] == FRAME_MAGIC:
+            self.frame_bytes += len(data)
+        super().write(file, offset, data)
+
+
+def remove_store(engine: Engine) -> None:
+    """Make a new engine keep all runs in memory, so that its log is never trimmed."""
+    life = engine.life
+    assert life.filing is not None
+    life.filing.close()
+    life.filing = None
+    life.core.table.begin_anew(NothingStored())
+
+
 async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
     """Run waves of workflows until this process has written so much log, and no store has it."""
-    watched = Watched(directory, [handle])
+    held = Directory.acquire(directory)
+    calibration = calibrate(directory)
+    device = CountingDevice(directory, calibration.method, calibration.flush_ns)
+
+    def assemble(clock: Clock, wake: Wake) -> Assembly:
+        return assemble_on(device, held, clock, wake, place=FilePlace(directory))
+
     begun = perf_counter()
     number = 0
-    async with watched.engine as engine:
-        take_store_away(engine)
-        while watched.device.frame_bytes < mib * MIB:
+    async with Engine(assemble, Registry([handle])) as engine:
+        remove_store(engine)
+        while device.frame_bytes < mib * MIB:
             first = f"{os.getpid()}-{number}"
             await asyncio.gather(*(engine.run(handle, f"{first}-{n}", n) for n in range(wave)))
             number += 1
     return {
-        "frame_bytes": watched.device.frame_bytes,
+        "frame_bytes": device.frame_bytes,
         "steps": number * wave * STEPS,
         "s": perf_counter() - begun,
     }

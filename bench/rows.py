@@ -14,8 +14,7 @@ from msgspec import Struct, field
 Verdict = Literal["reached", "NOT REACHED", "DISTURBED", "reported", "FAILED"]
 
 UNREST = "raw_unrest"
-"""The figure that tells a disturbed floor: median of the raw writes over their fastest, or what
-the engine calibrated at its open over that median, if more."""
+"""The figure that shows a disturbed floor: the median of the raw writes over their fastest."""
 UNREST_MAX = 2.0
 
 

@@ -14,11 +14,8 @@ def p50(values: Sequence[float]) -> float:
 
 
 def p99(values: Sequence[float]) -> float:
-    """The 99th percentile, nearest rank above; NaN without values."""
-    if not values:
-        return math.nan
-    ordered = sorted(values)
-    return float(ordered[min(len(ordered) - 1, math.ceil(len(ordered) * 0.99))])
+    """The 99th percentile by nearest rank; NaN without values."""
+    return float(sorted(values)[math.ceil(len(values) * 99 / 100) - 1]) if values else math.nan
 
 
 def unrest(took: Sequence[float]) -> float:

@@ -1,0 +1,137 @@
+"""A process that hosts one Fusee engine and runs measurements on request.
+
+    python -m bench.worker DIRECTORY [NAME a=HOST:PORT b=HOST:PORT c=HOST:PORT]
+
+Each line of standard input is a JSON list: the name of a `Worker` method and its arguments. The
+result goes to standard output as one line of JSON. The engine closes when the input ends.
+
+The worker uses only Fusee's public API, so the same file drives the release and the working tree.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import sys
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+
+import fusee
+from bench.flat import FlatEngine
+from bench.stats import gaps, p50
+from bench.workload import RUN_STEPS, increment_async, stamps
+from fusee import Cluster, Context, Engine, workflow
+
+
+async def run_steps(ctx: Context, steps: int) -> int:
+    """Run steps that each take the result of the one before."""
+    value = 0
+    for _ in range(steps):
+        value = await ctx.step(increment_async, value)
+    return value
+
+
+async def process_id() -> int:
+    """Return the ID of the process that runs this step."""
+    return os.getpid()
+
+
+chain = workflow(run_steps)
+
+
+@workflow
+async def locate(ctx: Context) -> int:
+    """Return the process ID of the primary."""
+    return await ctx.step(process_id)
+
+
+def open_engine(directory: Path, cluster: Cluster | None) -> Engine:
+    """Return an engine with default settings. Entering it waits until it answers calls."""
+    return Engine.open(directory, workflows=[chain, locate], cluster=cluster, wait="ready")
+
+
+def run_ids() -> Iterator[str]:
+    """Return workflow IDs that no other process of the group uses."""
+    prefix = os.urandom(4).hex()
+    return (f"{prefix}-{number}" for number in count())
+
+
+class Worker:
+    """The measurements. One returns None unless each step ran once, in this process.
+
+    That happens when a busy machine makes a group change its primary during a measurement.
+    """
+
+    def __init__(self, engine: Engine, directory: Path) -> None:
+        self._engine, self._directory, self._ids = engine, directory, run_ids()
+
+    async def source(self) -> str:
+        """Return the directory from which Fusee was imported."""
+        return str(Path(fusee.__file__).parents[1])
+
+    async def primary(self) -> int:
+        """Return the process ID of the primary."""
+        return await self._engine.run(locate, next(self._ids))
+
+    async def cpu_s(self) -> float:
+        """Return the CPU time of all threads of this process."""
+        return time.process_time()
+
+    async def commit(self) -> float:
+        """Start a run and return the monotonic time at which the start was committed."""
+        await self._engine.start(chain, next(self._ids), 0)
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
+
+    async def chain_us(self, steps: int) -> float | None:
+        """Return the median time from one step of a run to the next."""
+        return await _chain_us(lambda: self._engine.run(chain, next(self._ids), steps), steps)
+
+    async def flat_chain_us(self, steps: int) -> float | None:
+        """Return the same median for the flat yardstick, on the same disk."""
+        with closing(FlatEngine(self._directory.with_name("flat-log"))) as flat:
+            await flat.run(run_steps, next(self._ids), steps)  # Warms the new file and buffer.
+            return await _chain_us(lambda: flat.run(run_steps, next(self._ids), steps), steps)
+
+    async def steps_per_s(self, runs: int) -> float | None:
+        """Start runs all at once and return the rate from the first start to the last result."""
+        stamps.clear()
+        started = time.perf_counter()
+        await asyncio.gather(
+            *(self._engine.run(chain, next(self._ids), RUN_STEPS) for _ in range(runs))
+        )
+        rate = runs * RUN_STEPS / (time.perf_counter() - started)
+        return rate if len(stamps) == runs * RUN_STEPS else None
+
+
+async def _chain_us(run: Callable[[], Awaitable[int]], steps: int) -> float | None:
+    stamps.clear()
+    await run()
+    return p50(gaps(stamps)) / 1000 if len(stamps) == steps else None
+
+
+async def serve(directory: Path, cluster: Cluster | None) -> None:
+    """Open the engine and answer requests until standard input ends."""
+    requests = asyncio.StreamReader()
+    await asyncio.get_running_loop().connect_read_pipe(
+        lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
+    )
+    async with open_engine(directory, cluster) as engine:
+        worker = Worker(engine, directory)
+        async for line in requests:
+            method, *args = json.loads(line)
+            print(json.dumps(await getattr(worker, method)(*args)), flush=True)
+
+
+def main() -> None:
+    """Read the command line and serve."""
+    directory, *group = sys.argv[1:]
+    replicas = {name: address for name, _, address in (one.partition("=") for one in group[1:])}
+    asyncio.run(serve(Path(directory), Cluster(group[0], replicas) if group else None))
+
+
+if __name__ == "__main__":
+    main()
