@@ -13,6 +13,8 @@ if TYPE_CHECKING:
 
 _FOLLOWED = "others"
 """The cause of a view on a replica that only followed the others."""
+_STARTED = "started"
+"""The cause of the first view of a process, which may have begun long before that process."""
 
 
 class Change(msgspec.Struct, frozen=True):
@@ -44,7 +46,9 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[Change, ...]:
         tellers = by_view[view]
         first = min(tellers.values(), key=lambda begun: begun.at_us)
         began = tellers.get(first.primary, first)
-        movers = [begun for begun in tellers.values() if begun.cause != _FOLLOWED]
+        # A replica that was started and joined the view later is not the reason for it.
+        ignored = {_FOLLOWED} if _STARTED in (first.cause, began.cause) else {_FOLLOWED, _STARTED}
+        movers = [begun for begun in tellers.values() if begun.cause not in ignored]
         mover = min(movers, key=lambda begun: begun.at_us) if movers else began
         found.append(
             Change(began.at_us, view, began.primary, before, mover.cause, began.took_ms, mover.by)

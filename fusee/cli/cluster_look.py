@@ -144,7 +144,7 @@ def members(target: GroupTarget, output: str) -> None:
 def history(target: GroupTarget, output: str) -> None:
     """Show which replica led when, and why that changed, newest first.
 
-    Replicas remember the last 64 views since their process began.
+    Each replica keeps its last 64 views in its directory, also across restarts.
     """
     view = founded(target.look())
     told = asyncio.run(_histories(target, view))

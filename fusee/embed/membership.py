@@ -31,6 +31,7 @@ from fusee.io.log_files import read_superblock
 from fusee.io.member import NobodyHasIt
 from fusee.node.blank_node import Naming, await_founding
 from fusee.node.founding_store import founding_checkpoint
+from fusee.node.history_file import HistoryFile
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
 from fusee.node.seat import Seat
@@ -93,7 +94,10 @@ async def assemble_member(
         me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
         open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
         store = ReplicaStore(stores, superblock, wake)
-        thread = NodeThread(me, open_log, surroundings, wake, tls, shelf=store.shelf)
+        history = HistoryFile(path, superblock.group_id)
+        thread = NodeThread(
+            me, open_log, surroundings, wake, tls, shelf=store.shelf, history_file=history
+        )
         await open_node(thread, store, me, cluster)
         assembly = take_seat(thread, space, clock, store, cluster.me)
     except BaseException as error:

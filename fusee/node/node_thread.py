@@ -27,6 +27,7 @@ from fusee.io.lines import Lines
 from fusee.io.peers import Peers
 from fusee.io.switching import SHORT_SWITCHES
 from fusee.io.wakeup import Wakeup, wake_loop
+from fusee.node.change_reporter import ChangeReporter
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
 from fusee.node.handover_line import HandoverLine
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Checkpoint
     from fusee.node.decided import DecidedBatches
     from fusee.node.group_storage import GroupStorage
+    from fusee.node.history_file import HistoryFile
     from fusee.node.news import News, Unit
     from fusee.node.store_line import Shelf
     from fusee.node.transport import Transport
@@ -108,12 +110,14 @@ class NodeThread:
         tls: Tls | None = None,
         *,
         shelf: Shelf | None = None,
+        history_file: HistoryFile | None = None,
         short_switches: bool = True,
         loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
         """`open_log` is called on the node's thread, with the way to wake it.
 
         `shelf` has the checkpoints of this replica; None where its log keeps everything.
+        `history_file` keeps the view history across restarts; None keeps it in memory only.
         `short_switches` lets threads take turns more often, in the whole process. `loop` is the
         node's, a new one if none is given.
         """
@@ -122,6 +126,8 @@ class NodeThread:
         self._surroundings = surroundings
         self._tls = tls
         self._shelf = shelf
+        self._history_file = history_file
+        self._is_history_unsaved = False
         self._wake_engine = wake_engine
         self._up = Wakeup(wake_engine, self._tell)
         self._on_news: Callable[[News], None] = _nobody
@@ -138,6 +144,8 @@ class NodeThread:
         self._errands: Errands
         self._peers: Peers
         self._clocks: ClockWatch
+        self._reporter: ChangeReporter
+        self._history_writer = Errands(surroundings.run_apart, self._wake, "fusee-history")
         self._leads = False
         self._opened: Future[int] = Future()
         self._thread: Thread | None = None
@@ -292,6 +300,9 @@ class NodeThread:
             clock = self._surroundings.clock
             self.node = GroupNode(opened.state, opened.storage, clock, self._publish)
             self._clocks = ClockWatch(opened.state)
+            self._reporter = ChangeReporter(opened.state)
+            if self._history_file is not None:
+                self.node.watched.saved_views = self._history_file.load()
             if self._shelf is not None:
                 self._serve(self._shelf)
             self.handovers = HandoverLine(self.node, self._wake_engine, self._wake)
@@ -314,6 +325,9 @@ class NodeThread:
                 # First of all: to the others this is the end of a connection, and a hint (N-11).
                 await self._peers.close()
                 await self.handovers.close()
+                self._report_views()
+                self._history_writer.close()
+                self._save_history()
                 if self._shelf is not None:
                     self._shelf.close()
                     self._errands.close()
@@ -365,6 +379,8 @@ class NodeThread:
         try:
             self.node.on_tick(late_ns)
             self._clocks.look()
+            self._report_views()
+            self._reporter.check_quorum(self._surroundings.clock.monotonic_ns())
             if self._tls is not None:
                 self._tls.look(self._surroundings.clock.wall_us() / 1e6)
                 self._peers.look()
@@ -373,6 +389,23 @@ class NodeThread:
         except Exception as error:  # GN-5. The loop would only log it, and tick no more.
             self.node.stop(error)
         self._arm()
+
+    def _report_views(self) -> None:
+        """Log and save the views that have begun. A tick does this, so no failover waits for it."""
+        watched = self.node.watched
+        if not watched.unreported_views:
+            return
+        while watched.unreported_views:
+            self._reporter.report_view(watched.unreported_views.popleft())
+        if self._history_file is not None and not self._is_history_unsaved:
+            self._is_history_unsaved = True
+            self._history_writer.add(self._save_history)
+
+    def _save_history(self) -> None:
+        """Any thread: write the newest history, unless that has been done."""
+        if self._history_file is not None and self._is_history_unsaved:
+            self._is_history_unsaved = False
+            self._history_file.save(self.node.watched.history)
 
 
 def new_loop() -> asyncio.AbstractEventLoop:

@@ -48,6 +48,10 @@ class Watched:
         """The last operator who wanted another view."""
         self.heard_ns: dict[int, int] = {}
         """When a member said anything; the replica's own notes are for its decisions."""
+        self.saved_views: tuple[ViewChange, ...] = ()
+        """The history of earlier processes on this directory."""
+        self.unreported_views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
+        """Views that have begun, and that the node's thread has yet to log and save."""
         self._state = state
         self._clock = clock
         self._views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
@@ -106,6 +110,7 @@ class Watched:
                 by=self.asked_by if cause in _ASKED_FOR else "",
             )
         )
+        self.unreported_views.append(self._views[-1])
         self._begun_view, self._why, self.asked_by = state.view, None, ""
 
     def _tell_dispute(self, op: int) -> None:
@@ -130,8 +135,14 @@ class Watched:
 
     @property
     def history(self) -> tuple[ViewChange, ...]:
-        """The last 64 views that began here, the oldest first."""
-        return tuple(self._views)
+        """The last 64 views that began here, the oldest first, also before a restart.
+
+        A replica that restarts within a view keeps what it had noted when that view began.
+        """
+        saved = self.saved_views
+        last_saved = saved[-1].view if saved else -1
+        later = (one for one in tuple(self._views) if one.view > last_saved)
+        return (*saved, *later)[-VIEW_CHANGES_KEPT_MAX:]
 
     @property
     def coming(self) -> tuple[Member, ...]:
