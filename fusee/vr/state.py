@@ -42,9 +42,9 @@ class Timing(msgspec.Struct, frozen=True):
     """How long a replica waits for others; DESIGN of the defaults in replication.md."""
 
     heartbeat_ns: int = 10 * MS
-    silence_ns: int = 150 * MS
+    silence_ns: int = 1000 * MS
     """A backup that hears nothing for so long would leave the view."""
-    quorum_ns: int = 100 * MS
+    quorum_ns: int = 2000 * MS // 3
     """A primary that hears no quorum for so long stops acting; shorter than the silence (SD-1)."""
     retry_ns: int = 20 * MS
     """What was asked for is asked for again, of another member."""

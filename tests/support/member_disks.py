@@ -12,6 +12,7 @@ from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, ReadLog, Write
 from fusee.vr.state import Limits, ReplicaState, Timing
 from sim.protocol.disk import MemberDisk
+from tests.support.timings import SHORTEST
 
 OnDone = Callable[[BaseException | None], None]
 
@@ -40,7 +41,7 @@ class DiskStorage:
         """What this disk says when it is opened."""
         state = self.disk.replica_state(slot, members, Limits())
         # What is derived of the timing is derived again.
-        return replace(state, timing=timing or Timing(), silence_ns=0, quorum_ns=0)
+        return replace(state, timing=timing or SHORTEST, silence_ns=0, quorum_ns=0)
 
     def submit(self, duty: Duty, on_done: OnDone) -> None:
         self.submitted.append(duty)
