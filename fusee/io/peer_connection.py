@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable
 
-    from fusee.vr.messages import AnyMessage
     from fusee.wire.session import Ended, Heard, Session
 
 HELLO_S = 2.0
@@ -128,14 +127,9 @@ class PeerConnection(asyncio.Protocol):
         session = self.session
         was_agreed = session.peer is not None
         messages = session.receive(data)
-        self._send_output()
         try:
-            if session.visitor is not None:
-                self._give_away()
-                return
-            if session.peer is not None and not was_agreed:
-                self._forget_deadline()
-                self._owner.agreed(self)
+            if not was_agreed:
+                self._continue_handshake()
             for message in messages:
                 self._owner.heard(self, message)
         except BaseException as error:
@@ -143,11 +137,20 @@ class PeerConnection(asyncio.Protocol):
             self._owner.failed(error)
             if not isinstance(error, Exception):
                 raise
-        if session.is_over:
+        if session.ended is not None:
             self.close()
         elif self.gives_way and len(data) >= LARGE_READ_BYTES:
             self._read(is_wanted=False)
             asyncio.get_running_loop().call_soon(self._read_on)
+
+    def _continue_handshake(self) -> None:
+        """Send the session's answer, and tell the owner once the peer is known."""
+        self._send_output()
+        if self.session.visitor is not None:
+            self._give_away()
+        elif self.session.peer is not None:
+            self._forget_deadline()
+            self._owner.agreed(self)
 
     def eof_received(self) -> bool | None:
         """The other side says no more: so does this one."""
@@ -180,12 +183,11 @@ class PeerConnection(asyncio.Protocol):
 
     # ------------------------------------------------------------ the owner
 
-    def send(self, message: AnyMessage) -> bool:
-        """Send a message if there is room for it; say whether there was."""
+    def send(self, frame: bytes) -> bool:
+        """Send a frame if there is room for it; return whether there was."""
         transport = self._transport
         if transport is None or transport.is_closing():
             return False
-        frame = self.session.frame_of(message)
         waiting = transport.get_write_buffer_size()
         if waiting and waiting + len(frame) > PEER_QUEUE_BYTES_MAX:
             return False

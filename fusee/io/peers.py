@@ -33,9 +33,10 @@ from fusee.io.refusals import Refusals
 from fusee.io.renewal import Renewal
 from fusee.io.tls import reason_of
 from fusee.io.visits import Visit
+from fusee.vr.messages import encode
 from fusee.vr.table import FIRST_EPOCH, GUESTS_FROM
 from fusee.wire.hello import Purpose, number_of
-from fusee.wire.session import Session
+from fusee.wire.session import Session, message_frame
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -114,6 +115,9 @@ class Peers:
         self._door = Doorway(self._connection, self.refused.note, listening, hello_s)
         self._renewal = Renewal(tls, self) if tls is not None else None
         self._has_failed = False
+        self._last_message: AnyMessage | None = None
+        self._last_frame = b""
+        """The frame of that message: a broadcast is encoded and checksummed only once."""
 
     @property
     def connected(self) -> frozenset[int]:
@@ -227,8 +231,13 @@ class Peers:
     def send(self, slot: int, message: AnyMessage) -> None:
         """Send a message to a member, if it can be spoken to now."""
         connection = self._up.get(slot)
-        if connection is None or not connection.send(message):
-            self.dropped[slot] += 1
+        if connection is not None:
+            if message is not self._last_message:
+                self._last_frame = message_frame(self.me.group_id, encode(message))
+                self._last_message = message
+            if connection.send(self._last_frame):
+                return
+        self.dropped[slot] += 1
 
     # ------------------------------------------------------------ calling
 
@@ -303,11 +312,6 @@ class Peers:
 
     # ------------------------------------------------------------ ConnectionOwner
 
-    def connected_to(self, connection: PeerConnection) -> bool:
-        """Whether this is the connection to its member, and not one that was replaced."""
-        peer = connection.session.peer
-        return peer is not None and self._up.get(peer.slot) is connection
-
     def made(self, connection: PeerConnection) -> None:
         """A socket is connected: who has not said a hello is a stranger."""
         strangers = [one for one in self._all if one.session.peer is None]
@@ -361,7 +365,7 @@ class Peers:
         if isinstance(message, bytes):
             if (lines := self._lines_of(connection)) is not None:
                 lines.heard(connection, message)
-        elif not self._has_failed and self.connected_to(connection):
+        elif not self._has_failed and self._up.get(peer.slot) is connection:
             self._owner.on_message(peer.slot, message)
 
     def emptied(self, connection: PeerConnection) -> None:
@@ -377,7 +381,7 @@ class Peers:
             self.refused.note(connection.address, *refusal)
         if (lines := self._lines_of(connection)) is not None:
             lines.ended(connection)
-        if peer is None or not self.connected_to(connection):
+        if peer is None or self._up.get(peer.slot) is not connection:
             return
         del self._up[peer.slot]
         if not self._has_failed:

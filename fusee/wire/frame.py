@@ -132,13 +132,14 @@ class FrameDecoder:
         buffer = self._buffer
         if not buffer:
             return None
-        fault = self._fault_of_header()
-        if fault is not None:
-            raise self._give_up(fault)
         if len(buffer) < HEADER_SIZE:
+            self._check_header()
             return None
-        _, _, kind, body_bytes, body_crc = _FIELDS.unpack_from(buffer)
-        if not buffer.startswith(_header(kind, body_bytes, body_crc)):
+        _, _, number, body_bytes, body_crc = _FIELDS.unpack_from(buffer)
+        kind = _KINDS.get(number)
+        is_intact = buffer.startswith(_header(number, body_bytes, body_crc))
+        if kind is None or body_bytes > self.body_bytes_max or not is_intact:
+            self._check_header()
             raise self._give_up(FrameFault.DAMAGED)
         end = HEADER_SIZE + body_bytes
         if len(buffer) < end:
@@ -148,7 +149,7 @@ class FrameDecoder:
         if kind not in _KEYED and body_crc != crc32(body):
             raise self._give_up(FrameFault.DAMAGED)
         del buffer[:end]
-        return Frame(FrameKind(kind), body)
+        return Frame(kind, body)
 
     def finish(self) -> None:
         """The stream has ended. Raises `BadFrame` when that was within a frame."""
@@ -157,20 +158,17 @@ class FrameDecoder:
         if self._buffer:
             raise self._give_up(FrameFault.CUT_OFF)
 
-    def _fault_of_header(self) -> FrameFault | None:
-        """Return what is wrong with as much of the header as has come."""
+    def _check_header(self) -> None:
+        """Raise `BadFrame` if a field is wrong in the part of the header that has arrived."""
         buffer = self._buffer
         if not MAGIC.startswith(bytes(buffer[:2])):
-            return FrameFault.NOT_A_FRAME
+            raise self._give_up(FrameFault.NOT_A_FRAME)
         if len(buffer) > 2 and buffer[2] != VERSION:
-            return FrameFault.OTHER_VERSION
+            raise self._give_up(FrameFault.OTHER_VERSION)
         if len(buffer) > 3 and buffer[3] not in _KINDS:
-            return FrameFault.UNKNOWN_KIND
-        if len(buffer) >= _START.size:
-            body_bytes = _START.unpack_from(buffer)[3]
-            if body_bytes > self.body_bytes_max:
-                return FrameFault.TOO_LARGE
-        return None
+            raise self._give_up(FrameFault.UNKNOWN_KIND)
+        if len(buffer) >= _START.size and _START.unpack_from(buffer)[3] > self.body_bytes_max:
+            raise self._give_up(FrameFault.TOO_LARGE)
 
     def _give_up(self, fault: FrameFault) -> BadFrame:
         self._bad = BadFrame(fault)
@@ -178,5 +176,5 @@ class FrameDecoder:
         return self._bad
 
 
-_KINDS = frozenset(FrameKind)
+_KINDS = {int(kind): kind for kind in FrameKind}
 _KEYED = frozenset((FrameKind.MESSAGE, FrameKind.CALL))

@@ -25,7 +25,6 @@ import msgspec
 from fusee.base.limits import HELLO_BYTES_MAX, WIRE_FRAME_BYTES_MAX
 from fusee.vr.messages import AnyMessage, BadMessage
 from fusee.vr.messages import decode as decode_message
-from fusee.vr.messages import encode as encode_message
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_frame
 from fusee.wire.hello import (
@@ -114,7 +113,7 @@ class Session:
 
     def receive(self, data: bytes) -> list[Heard]:
         """Take bytes that have come; return the messages that are whole now, in order."""
-        if self.is_over:
+        if self.ended is not None:
             return []
         heard: list[Heard] = []
         self._decoder.feed(data)
@@ -145,11 +144,6 @@ class Session:
             self._decoder.finish()
         except BadFrame as bad:
             self.ended = Ended(bad.fault, str(bad))
-
-    def frame_of(self, message: AnyMessage) -> bytes:
-        """Return the bytes that carry a message to this peer. The session is agreed."""
-        assert self.peer is not None, "nobody has been let in yet"
-        return message_frame(self.me.group_id, encode_message(message))
 
     # ------------------------------------------------------------ the hello
 

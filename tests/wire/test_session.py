@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from fusee.base.limits import HELLO_BYTES_MAX
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import Commit, ExitView, GetBatches
+from fusee.vr.messages import Commit, ExitView, GetBatches, encode
 from fusee.wire.frame import FrameFault, FrameKind, encode_frame
 from fusee.wire.hello import Purpose, Refusal
 from fusee.wire.session import Session, message_frame
@@ -33,6 +33,10 @@ messages = st.one_of(
 )
 
 
+def frame_of(message):
+    return message_frame(GROUP, encode(message))
+
+
 def agreed(purpose=Purpose.PROTOCOL):
     """A caller and a listener that have let each other in."""
     caller = Session(replica("a"), None, wants=1, purpose=purpose)
@@ -52,8 +56,8 @@ def test_both_sides_know_each_other_after_the_hello():
 
 @given(st.lists(messages, max_size=5), st.lists(st.integers(0, 400), max_size=6))
 def test_messages_are_heard_as_they_were_said_however_the_stream_is_cut(said, places):
-    caller, listener = agreed()
-    data = b"".join(caller.frame_of(message) for message in said)
+    _, listener = agreed()
+    data = b"".join(frame_of(message) for message in said)
     edges = [0, *sorted(place % (len(data) + 1) for place in places), len(data)]
 
     heard = [
@@ -66,8 +70,8 @@ def test_messages_are_heard_as_they_were_said_however_the_stream_is_cut(said, pl
 
 @given(messages, st.integers(0, 10_000), st.integers(0, 7))
 def test_no_flipped_bit_becomes_another_message(message, place, bit):
-    caller, listener = agreed()
-    data = bytearray(caller.frame_of(message))
+    _, listener = agreed()
+    data = bytearray(frame_of(message))
     data[place % len(data)] ^= 1 << bit
 
     heard = listener.receive(bytes(data))
@@ -112,9 +116,9 @@ def test_what_does_not_belong_into_an_agreed_session_ends_it(data, fault):
 
 
 def test_messages_before_what_is_wrong_are_heard():
-    caller, listener = agreed()
+    _, listener = agreed()
     message = ExitView(epoch=1, view=3)
-    assert listener.receive(caller.frame_of(message) + b"?") == [message]
+    assert listener.receive(frame_of(message) + b"?") == [message]
     assert listener.is_over
 
 
@@ -126,8 +130,8 @@ def test_a_message_before_the_hello_is_out_of_turn():
 
 
 def test_a_connection_for_calls_carries_no_messages_of_the_protocol():
-    caller, listener = agreed(Purpose.CALLS)
-    listener.receive(caller.frame_of(ExitView(epoch=1, view=3)))
+    _, listener = agreed(Purpose.CALLS)
+    listener.receive(frame_of(ExitView(epoch=1, view=3)))
     assert listener.ended is not None
     assert listener.ended.reason is FrameFault.UNEXPECTED_KIND
 
