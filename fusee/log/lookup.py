@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import KIB
 from fusee.log.batch import BadBatch, decode_batch
 from fusee.log.chain import frame_at
+from fusee.log.frame import frame_bytes
 from fusee.log.superblock import BatchId
 from fusee.log.window import Window
 
@@ -61,6 +62,8 @@ def look_through(
 ) -> tuple[int, BatchId | None]:
     """Read a piece of a log from an op on, and see that it can be read (H-5).
 
+    A piece is 128 KiB of the disk. A small batch takes a whole block, and counts as one.
+
     Return where to go on, 0 behind the end. With a batch that cannot be read it is the same place,
     and the batch is noted as damaged. Where no file can be opened now that is no damage.
     """
@@ -78,7 +81,7 @@ def _look_through(
         batch = lookup.batch(op) or look().batch(op)  # It may have been misread once.
         if batch is None:
             return op, _name(lookup, log, op)
-        left_bytes -= len(batch.data)
+        left_bytes -= frame_bytes(len(batch.data))
         if left_bytes <= 0:
             return op + 1, None
     return 0, None

@@ -269,6 +269,14 @@ def test_damage_in_an_open_log_is_found_and_named_from_behind():
     assert log.batches == log.again().batches == written
 
 
+def test_one_look_for_damage_reads_128_kib_of_the_disk_however_small_the_batches_are():
+    log = MemberLog(member_device())
+    log.write(40)
+
+    assert log.log.look_through(0) == (33, None)  # Each batch takes a block of 4 KiB.
+    assert log.log.look_through(33) == (0, None)
+
+
 def test_a_long_row_of_damaged_batches_is_mended_from_its_end():
     log = MemberLog(member_device())
     written = log.write(200)
