@@ -19,7 +19,6 @@ from fusee.log import superblock as sb
 from fusee.log.bracket import Note, bracket_gen
 from fusee.log.content import Bracket
 from fusee.log.device import NotBegun
-from fusee.log.frame import frame_bytes
 from fusee.log.length import first_kept
 from fusee.log.lookup import Lookup, look_through
 from fusee.log.member_writer import (
@@ -74,7 +73,8 @@ class GroupLog(QueuedLog):
 
     def submit(self, duty: Duty, on_done: Done) -> None:
         """Make a duty durable; see `GroupStorage`. Raises `EngineStopped` after a failure."""
-        self._add(self._carry_out(duty), on_done)
+        steps = self._write(duty.batches) if isinstance(duty, Write) else self._maintain(duty)
+        self._add(steps, on_done)
 
     @property
     def wants_seal(self) -> bool:
@@ -124,12 +124,10 @@ class GroupLog(QueuedLog):
 
     # ------------------------------------------------------------ duties
 
-    def _carry_out(self, duty: Duty) -> Steps:
+    def _maintain(self, duty: Save | Stage | Install | Rewrite | Keep) -> Steps:
         match duty:
             case Save():
                 return self._promise(duty)
-            case Write():
-                return self._write(duty.batches)
             case Stage():
                 return self._stage(duty)
             case Install():
@@ -174,12 +172,12 @@ class GroupLog(QueuedLog):
 
     def _write(self, batches: Sequence[Batch]) -> Steps:
         content, first = self._content, batches[0]
-        assert (first.op - 1, first.prev) == (self.head.op, self.head.hash), "not the next batch"
+        assert content.log.head == BatchId(first.op - 1, first.prev), "not the next batch"
         view = self.superblock.log_view
         places: list[FramePlace] = []
         yield from self._lay([batch_frame(b, content.log_gen, view) for b in batches], places)
         for batch, place in zip(batches, places, strict=True):
-            content.log.append(identity_of(batch), place)
+            content.log.append(BatchId(batch.op, batch.hash), place)
 
     def _seal(self) -> Steps:
         yield from self._lay([self._new_seal()], [])
@@ -313,7 +311,8 @@ class GroupLog(QueuedLog):
         """Write frames; `places` tells where each of them lies."""
         writer = self._writer
         while len(places) < len(frames):
-            yield from self._make_room(frames[len(places)])
+            if not writer.has_room(frames[len(places)].size_bytes):
+                yield from self._make_room(frames[len(places)])
             count, size_bytes = writer.take(frames, len(places))
             file, offset = writer.file, writer.offset
             buffer = self._device.buffer(size_bytes)
@@ -323,8 +322,7 @@ class GroupLog(QueuedLog):
     def _make_room(self, frame: NewFrame) -> Steps:
         """Enter the next segment if a frame does not fit this one."""
         writer = self._writer
-        size_bytes = frame_bytes(len(frame.body))
-        while not writer.has_room(size_bytes):
+        while not writer.has_room(frame.size_bytes):
             if not writer.is_prepared:
                 if writer.is_preparing or not self._prepare_here():
                     yield None

@@ -6,6 +6,7 @@ _add(steps) ── queue ── one write at a time ── Submitter ── on_d
 from __future__ import annotations
 
 from collections import deque
+from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from fusee.io.open_log import OpenLog
@@ -22,6 +23,11 @@ if TYPE_CHECKING:
     """Writes, each to be durable before the next; None waits for the next segment."""
 
 
+class _Step(Enum):
+    END = auto()
+    """A duty has no more writes."""
+
+
 class QueuedLog(OpenLog[MemberWriter]):
     """Effects come in the order of submission, and nothing is durable after an error (S-8)."""
 
@@ -30,18 +36,18 @@ class QueuedLog(OpenLog[MemberWriter]):
     ) -> None:
         super().__init__(device, submitter, writer, stored)
         self._waiting: deque[tuple[Steps, Done]] = deque()
-        self._steps: Steps | None = None
-        self._on_done: Done = nobody_waits
+        """The duty under way, then those behind it."""
         self._is_writing = False
         self._is_turning = False
 
     @property
     def busy(self) -> bool:
         """Whether a duty is under way."""
-        return self._steps is not None or bool(self._waiting)
+        return bool(self._waiting)
 
     def _add(self, steps: Steps, on_done: Done) -> None:
-        self._check_running()
+        if self.failed is not None:
+            self._check_running()
         self._waiting.append((steps, on_done))
         self._turn()
 
@@ -51,34 +57,26 @@ class QueuedLog(OpenLog[MemberWriter]):
             return
         self._is_turning = True
         try:
-            while self.failed is None and self._step():
-                pass
+            while self._waiting and self.failed is None and not self._is_writing:
+                steps, on_done = self._waiting[0]
+                try:
+                    write = next(steps, _Step.END)
+                except Exception as error:
+                    self.fail(error)
+                    break
+                if write is None:
+                    break
+                if write is _Step.END:
+                    self._waiting.popleft()
+                    on_done(None)
+                else:
+                    self._is_writing = True
+                    self._submitter.submit(*write, self._written)
         finally:
             # Also after an interrupt, which the submitter reports and raises.
             self._is_turning = False
             if self.failed is not None:
                 self._give_up(self.failed)
-
-    def _step(self) -> bool:
-        """Begin the next write; return whether another may follow at once."""
-        if self._steps is None:
-            if not self._waiting:
-                return False
-            self._steps, self._on_done = self._waiting.popleft()
-        try:
-            write = next(self._steps)
-        except StopIteration:
-            self._steps = None
-            self._on_done(None)
-            return True
-        except Exception as error:
-            self.fail(error)
-            return False
-        if write is None:
-            return False
-        self._is_writing = True
-        self._submitter.submit(*write, self._written)
-        return not self._is_writing
 
     def _written(self, error: BaseException | None) -> None:
         self._is_writing = False
@@ -88,11 +86,8 @@ class QueuedLog(OpenLog[MemberWriter]):
 
     def _give_up(self, cause: BaseException) -> None:
         """Tell everybody who waits; what they asked for is not durable, or nobody knows."""
-        waiting = [self._on_done] if self._steps is not None else []
-        waiting += [on_done for _, on_done in self._waiting]
-        self._steps = None
-        self._waiting.clear()
-        for on_done in waiting:
+        waiting, self._waiting = self._waiting, deque()
+        for _, on_done in waiting:
             on_done(cause)
 
 

@@ -8,7 +8,8 @@ into eight bytes; hashes are kept of damaged batches only, for the others prove 
 from __future__ import annotations
 
 from array import array
-from typing import NamedTuple
+
+import msgspec
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.superblock import BatchId, LogBase
@@ -18,7 +19,7 @@ _OFFSET_BITS = 20
 _NOWHERE = 0
 
 
-class FramePlace(NamedTuple):
+class FramePlace(msgspec.Struct, frozen=True, gc=False):
     """Where a frame lies."""
 
     segment: int

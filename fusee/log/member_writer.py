@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import BRACKET_WRITE_BYTES
 from fusee.log.bracket import Note, encode_note
 from fusee.log.content import FramePlace
-from fusee.log.frame import FrameKind, encode_frame_into, frame_bytes
+from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
 from fusee.log.segment_writer import SegmentWriter
 
 if TYPE_CHECKING:
@@ -18,7 +20,7 @@ if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
 
 
-class NewFrame(NamedTuple):
+class NewFrame(msgspec.Struct, frozen=True, gc=False):
     """A frame that has no place yet."""
 
     kind: int
@@ -27,16 +29,19 @@ class NewFrame(NamedTuple):
     accept_view: int
     body_hash: bytes
     body: bytes
+    size_bytes: int
+    """How much room it takes on disk."""
 
 
 def batch_frame(batch: Batch, log_gen: int, view: int) -> NewFrame:
     """Return the frame of a batch in the log of this number."""
-    return NewFrame(FrameKind.BATCH, batch.op, log_gen, view, batch.hash, batch.data)
+    size_bytes = frame_bytes(len(batch.data))
+    return NewFrame(FrameKind.BATCH, batch.op, log_gen, view, batch.hash, batch.data, size_bytes)
 
 
 def seal_frame(head: BatchId, log_gen: int, view: int) -> NewFrame:
     """Return a witness of everything up to `head`, which it names (S-14)."""
-    return NewFrame(FrameKind.SEAL, head.op, log_gen, view, head.hash, b"")
+    return NewFrame(FrameKind.SEAL, head.op, log_gen, view, head.hash, b"", SEAL_BYTES)
 
 
 def begin_frame(note: Note, log_gen: int, view: int) -> NewFrame:
@@ -51,7 +56,7 @@ def commit_frame(note: Note, log_gen: int, view: int) -> NewFrame:
 
 def _note_frame(kind: int, note: Note, log_gen: int, view: int) -> NewFrame:
     body = encode_note(note)
-    return NewFrame(kind, note.head.op, log_gen, view, hash128(body), body)
+    return NewFrame(kind, note.head.op, log_gen, view, hash128(body), body, frame_bytes(len(body)))
 
 
 class MemberWriter(SegmentWriter):
@@ -66,7 +71,7 @@ class MemberWriter(SegmentWriter):
         end = start
         size_bytes = 0
         while end < len(frames):
-            next_bytes = frame_bytes(len(frames[end].body))
+            next_bytes = frames[end].size_bytes
             if end > start and size_bytes + next_bytes > room_bytes:
                 break
             size_bytes += next_bytes
@@ -79,7 +84,7 @@ class MemberWriter(SegmentWriter):
         durable_op = _durable_op(frames)
         filled_bytes = 0
         for frame in frames:
-            size_bytes = frame_bytes(len(frame.body))
+            size_bytes = frame.size_bytes
             digest = encode_frame_into(
                 buffer[filled_bytes : filled_bytes + size_bytes],
                 self.offset,
