@@ -63,7 +63,8 @@ class Client:
         """Asks the run store; None where there is none."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._unheard = Unheard(core, loop)
-        self._waiting_for_room = 0
+        self.waiting_for_room = 0
+        """How many calls wait for the pressure to fall."""
         self._room: asyncio.Event = asyncio.Event()
 
     # ------------------------------------------------------------ waiting
@@ -75,6 +76,7 @@ class Client:
         def take(value: Any) -> None:
             if not future.done():
                 future.set_result(value)
+                self.core.has_answered = True
 
         self._guarded(begin, take)
         return await self._heard(future)
@@ -100,6 +102,7 @@ class Client:
         def take(has_led: bool) -> None:
             if not future.done():
                 future.set_result(has_led)
+                self.core.has_answered = True
 
         self._confirm(take)
         if not await self._heard(future):
@@ -140,8 +143,8 @@ class Client:
         self._room.set()
 
     def room_again(self) -> None:
-        """After each iteration: the log may take new work again."""
-        if self._waiting_for_room and not self._is_under_pressure():
+        """Wake the calls that wait for room, if the log takes new work again."""
+        if not self._is_under_pressure():
             self._room.set()
 
     async def _admit(self) -> None:
@@ -149,11 +152,11 @@ class Client:
         self._check_usable()
         if not self._is_under_pressure():
             return
-        if self._waiting_for_room >= WAITING_CALLS_MAX:
+        if self.waiting_for_room >= WAITING_CALLS_MAX:
             raise Overloaded(
                 f"{WAITING_CALLS_MAX} calls wait for the disk already; try again later"
             )
-        self._waiting_for_room += 1
+        self.waiting_for_room += 1
         try:
             async with asyncio.timeout(ADMISSION_TIMEOUT_S):
                 while self._is_under_pressure():
@@ -164,7 +167,7 @@ class Client:
             text = f"the disk did not catch up within {ADMISSION_TIMEOUT_S:g} s; nothing was done"
             raise Overloaded(text) from None
         finally:
-            self._waiting_for_room -= 1
+            self.waiting_for_room -= 1
 
     def _note_size(self, what: str, payload: bytes) -> None:
         if len(payload) > PAYLOAD_BYTES_WARN:

@@ -28,6 +28,11 @@ class EngineNode(CommitLog, Protocol):
         ...
 
     @property
+    def bytes_flushed(self) -> int:
+        """How many bytes all flushes have carried."""
+        ...
+
+    @property
     def is_instant(self) -> bool:
         """Whether a flush completes at once and costs nothing."""
         ...
@@ -49,7 +54,7 @@ class EngineNode(CommitLog, Protocol):
 
     @property
     def needs_seal(self) -> bool:
-        """Whether the last batch has no witness yet (S-7)."""
+        """Whether the last batch, written or in flight, has no witness yet (S-7)."""
         ...
 
     def listen(

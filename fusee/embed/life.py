@@ -17,6 +17,7 @@ from fusee.embed.assembly import Assemble, Assembly
 from fusee.embed.client import Client
 from fusee.embed.filing import Filing
 from fusee.embed.gathering import Gathering
+from fusee.embed.housekeeping import Housekeeping
 from fusee.embed.last_flush import flush_rest
 from fusee.embed.marking import Marking
 from fusee.embed.owner import serve
@@ -64,6 +65,7 @@ class Life:
     """Answers them, where this engine leads."""
     core: Core
     pump: Pump
+    housekeeping: Housekeeping
     runner: StepRunner
     assembly: Assembly
 
@@ -161,7 +163,7 @@ class Life:
                 self.registry, lambda: self.core, surroundings.entropy, surroundings.python
             ),
             say=emit,
-            wake=self._wake,
+            wake=lambda: None,  # The pump, once there is one.
             journal_limits=self.surroundings.journal_limits,
         )
         self.runner.bind(self.core)
@@ -188,7 +190,7 @@ class Life:
             self._join(membership)
         if assembly.stored is not None:
             self._file(assembly.stored)
-        assembly.begin(self._tell_space, self._wake)
+        assembly.begin(self._tell_space, self._on_store_news)
 
     def _join(self, membership: Membership) -> None:
         """Follow the group, and let calls travel to whoever leads it."""
@@ -204,7 +206,7 @@ class Life:
             clock=self.surroundings.clock,
             python=self.surroundings.python,
             check_usable=self.check_usable,
-            wake=self._wake,
+            wake=self.pump.wake,
         )
         self.client = self.member.client
 
@@ -244,6 +246,7 @@ class Life:
             self._loop,
             self.core,
             assembly.node,
+            steps_in_flight=self.runner.in_flight,
             yield_gil=assembly.yield_gil,
             gathering=None if assembly.membership is None else Gathering(surroundings.clock),
             seal_delay_s=assembly.seal_delay_s,
@@ -251,27 +254,45 @@ class Life:
             turns_max=surroundings.turns_max,
             on_turned=self._turned,
         )
+        self.core.wake = self.pump.wake
+        self.housekeeping = Housekeeping(
+            self._loop, assembly.node, partial(self.pump.guarded, self._keep_house)
+        )
+        if assembly.submitter is not None:
+            assembly.submitter.report_through(self.pump.run_after)
         assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
 
     def _tell_space(self, is_low: bool) -> None:
         self.core.storage_full = is_low
 
     def _turned(self) -> None:
-        """After each iteration: what is not urgent."""
-        if self.member is not None:
-            if self.assembly.has_new_store and self.member.steps_back():
-                self._go_on_with(self.member)
-            self.member.look(is_slowed=self.filing is not None and self.filing.slowing.is_slowed)
-        elif not self.core.returning.is_over and self.core.returning.look(RUNS_BACK_MAX):
-            self.pump.wake()
+        """After each iteration: resume what waited for room, and schedule the housekeeping."""
+        if self.member is None:
+            if not self.core.returning.is_over and self.core.returning.look(RUNS_BACK_MAX):
+                self.pump.wake()
+        elif self.core.draining:
+            # A backup iterates only to fold batches, and its store reads them from the same cache.
+            self.housekeeping.make_due()
+        self.housekeeping.note_activity()
         if self.runner.has_waiting:
             self.runner.start_waiting()
+        if self.here.waiting_for_room:
+            self.here.room_again()
+
+    def _keep_house(self) -> None:
+        """Follow the group, feed the run store and look after the log's files."""
+        member, assembly = self.member, self.assembly
+        if member is not None:
+            if assembly.has_new_store and member.steps_back():
+                self._go_on_with(member)
+            member.look(is_slowed=self.filing is not None and self.filing.slowing.is_slowed)
         if self.filing is not None:
             self.filing.look()
-        self.here.room_again()
         self.upkeep.look()
 
-    def _wake(self) -> None:
+    def _on_store_news(self) -> None:
+        """Another replica's store has arrived, or another replica waits for a checkpoint."""
+        self.housekeeping.make_due()
         self.pump.wake()
 
     def check_usable(self) -> None:
@@ -382,6 +403,7 @@ class Life:
             if self._admin is not None:
                 self._admin.shut()  # Before the lock: the next owner makes a socket of its own.
             self.pump.close()
+            self.housekeeping.close()
             self.runner.stop()
             # Runs replayed only to be asked something are in no table, but wait for a turn.
             for run in [*self.core.table.in_memory(), *self.core.ready]:

@@ -2,29 +2,33 @@
 
     timers due -> ready turns (at most 64) -> one flush -> gates open, step functions start
 
-The flush comes after every ready turn, so one write carries all of an iteration's turns;
-what the opened gates start is next iteration's work. On an instant device the round repeats
-within the iteration until the turns are used up. The pump runs only when there is
-something to do: `wake` schedules it once.
+The flush comes after every ready turn, so one write carries all the turns of a round. If the write
+completes inline and its steps return at once, the pump goes on with another round instead of
+passing through the event loop, until the turns of the iteration are used up (T-3). The pump runs
+only when there is something to do: `wake` schedules it once.
 """
 
 from __future__ import annotations
 
 import asyncio
 from asyncio import _set_running_loop
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVarTuple
 
 from fusee.engine.firing import fire_timers
 from fusee.engine.turns import run_turns
 from fusee.loop.asyncgens import AsyncgenHooks
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sized
 
     from fusee.embed.engine_node import EngineNode
     from fusee.embed.gathering import Gathering
     from fusee.engine.core import Core
 
+Args = TypeVarTuple("Args")
+
+WRITE_TURNS = 8
+"""An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
 _NO_PLACE_DELAY_S = 1.0
 """How soon a seal is tried again that found its segment full."""
 
@@ -38,6 +42,7 @@ class Pump:
         core: Core,
         node: EngineNode,
         *,
+        steps_in_flight: Sized,
         yield_gil: Callable[[], None] | None,
         gathering: Gathering | None,
         seal_delay_s: float,
@@ -45,11 +50,13 @@ class Pump:
         turns_max: int,
         on_turned: Callable[[], None],
     ) -> None:
+        """`steps_in_flight` holds the step functions that have started and not returned."""
         self.iterations = 0
         self._hooks = AsyncgenHooks()
         self._loop = loop
         self._core = core
         self._node = node
+        self._steps_in_flight = steps_in_flight
         self._yield_gil = yield_gil
         self._gathering = gathering
         self._seal_delay_s = seal_delay_s
@@ -70,6 +77,27 @@ class Pump:
             self._scheduled = True
             self._loop.call_soon(self._run)
 
+    def run_after(self, callback: Callable[[*Args], None], *args: *Args) -> None:
+        """Call `callback`, which reports commits from another thread, and iterate right away.
+
+        This saves a chain of steps one pass through the event loop for each commit. If the commits
+        answered a caller, the iteration waits for that pass, so that the caller's next request
+        joins its batch. Call this only as a callback of the loop, never from inside the engine.
+        """
+        if self._scheduled:
+            callback(*args)
+            return
+        self._scheduled, self._core.has_answered = True, False
+        try:
+            callback(*args)
+        except BaseException:
+            self._loop.call_soon(self._run)
+            raise
+        if self._core.has_answered:
+            self._loop.call_soon(self._run)
+        else:
+            self._run()
+
     def close(self) -> None:
         """Never run again."""
         self._closed = True
@@ -83,9 +111,10 @@ class Pump:
             return
         self.iterations += 1
         self._hooks.ensure()
-        self._guarded(self._iterate)
+        self.guarded(self._iterate)
 
-    def _guarded(self, work: Callable[[], None]) -> None:
+    def guarded(self, work: Callable[[], None]) -> None:
+        """Do work of the engine, and stop the engine if it raises."""
         try:
             work()
         except BaseException as error:
@@ -97,14 +126,17 @@ class Pump:
     def _iterate(self) -> None:
         core, node = self._core, self._node
         ready, timers, due = core.ready, core.timers, core.parking.due
-        is_instant = node.is_instant
         turns_left = self.turns_max
-        core.turning = True
+        core.turning, core.has_answered = True, False
         while True:
             if timers.live or due:
                 fire_timers(core, self.turns_max)
+            try:
+                turns = run_turns(core, turns_left, self._yield_gil if node.busy else None)
+            finally:
+                _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
             # At least one a round: retries without delay go round without any turn.
-            turns_left -= max(1, self._turn(turns_left))
+            turns_left -= turns or 1
             if core.starting:
                 while core.starting:
                     core.start(core.starting.popleft())
@@ -113,39 +145,29 @@ class Pump:
             if self._gathering is not None and self._gathers(self._gathering, turns_left):
                 break
             flushed = node.flush()
-            if not is_instant or turns_left <= 0 or core.draining or not (ready or flushed):
+            if node.is_instant:
+                goes_on = turns_left > 0 and (flushed or bool(ready))
+            else:
+                # Only whole rounds, and only while no caller and no step waits for the loop.
+                turns_left -= WRITE_TURNS
+                is_awaited = core.has_answered or self._steps_in_flight
+                goes_on = flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
+            if not goes_on or core.draining:
                 break
         core.turning = self._scheduled = False
         if timers.live:
             self._arm_timer()
-        if ((ready or due) and self._may_turn) or node.can_flush:
+        if ((ready or due) and not (core.draining or node.is_full)) or node.can_flush:
             self.wake()
-        elif not is_instant and self._seal is None:
+        elif self._seal is None and not node.is_instant and node.needs_seal:
             self._arm_seal(self._seal_delay_s)
         self._on_turned()
 
-    @property
-    def _may_turn(self) -> bool:
-        return not (self._core.draining or self._node.is_full)
-
     def _gathers(self, gathering: Gathering, turns_left: int) -> bool:
-        """Turns that cannot run now are not waited for."""
-        turns_ahead = len(self._core.ready) if self._may_turn else 0
+        """Return whether to leave this round's groups to the next flush (GN-11)."""
+        can_turn = not (self._core.draining or self._node.is_full)
+        turns_ahead = len(self._core.ready) if can_turn else 0
         return gathering.goes_on(self.turns_max - turns_left, turns_ahead)
-
-    def _turn(self, turns_max: int) -> int:
-        """Run ready turns; each leaves its run's loop current, which ends here."""
-        core, yield_gil = self._core, self._yield_gil
-        try:
-            if yield_gil is None or not self._node.busy:
-                return run_turns(core, turns_max)
-            turns = 0
-            while turns < turns_max and run_turns(core, 1):
-                turns += 1
-                yield_gil()
-            return turns
-        finally:
-            _set_running_loop(self._loop)
 
     # ------------------------------------------------------------ timers
 
@@ -178,11 +200,9 @@ class Pump:
         if self._closed:
             return
         node = self._node
-        self._guarded(self._on_turned)  # The last write may have ended after the last iteration.
         was_idle = not node.busy and node.batches_written == self._sealed_at_batch
         if was_idle and node.seal_if_idle():
             return
-        is_writing = node.busy and node.stopped is None
-        if is_writing or node.needs_seal:
+        if node.needs_seal and node.stopped is None:
             # Idle and not sealed: the segment is full, and the next one may be long in coming.
             self._arm_seal(_NO_PLACE_DELAY_S if was_idle else self._seal_delay_s)

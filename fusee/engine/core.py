@@ -2,10 +2,10 @@
 
 `Core` holds the state and the few primitives that every part needs (append, queue, hold);
 the parts are modules of functions over it: `admission` (starts), `messages` (signals and
-queries), `turns` (running code), `outcomes` (steps and timers), `views` (describe).
+queries), `turns` (running code), `steps` (operations), `firing` (timers), `views` (describe).
 
-It drives nothing by itself: the owner calls `turns.run_turns`, `outcomes.fire_timers` and
-`committed`, and is told through `wake` that there is something to do.
+It drives nothing by itself: the owner calls `turns.run_turns`, `firing.fire_timers` and
+`gate.open`, and is told through `wake` that there is something to do.
 """
 
 from __future__ import annotations
@@ -65,6 +65,7 @@ class Core:
         "detached",
         "draining",
         "gate",
+        "has_answered",
         "held_told",
         "held_until_us",
         "journal_limits",
@@ -126,6 +127,8 @@ class Core:
         """The runs of a new reign that are still to be brought back."""
         self.turning = False
         """The owner is in its loop over ready runs and needs no waking."""
+        self.has_answered = False
+        """A caller was answered since the owner last reset this, and needs the event loop."""
         self.watch = TurnWatch()
         self.storage_full = False
         self.held_told = self.held_until_us = 0

@@ -35,6 +35,8 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Program
     from fusee.journal.history import History
@@ -47,10 +49,11 @@ GRACE_POSITION = 0
 """Positions of operations start at 1; the timer of the grace has this one."""
 
 
-def run_turns(core: Core, turns_max: int) -> int:
+def run_turns(core: Core, turns_max: int, after_turn: Callable[[], None] | None = None) -> int:
     """Run ready turns, round-robin over runs, at most `turns_max`; return how many ran.
 
     None while too much waits for the disk (DR-6): what turns append is kept in memory until then.
+    `after_turn` is called after each turn, to let a writer thread have the interpreter lock.
     """
     ready = core.ready
     if not ready:
@@ -78,6 +81,8 @@ def run_turns(core: Core, turns_max: int) -> int:
                 note_blocked(core)
             if run.inbox and run.program is not None:
                 core.queue(run)
+            if after_turn is not None:
+                after_turn()
     finally:
         watch.run = None
     if core.waking is not None:

@@ -35,7 +35,7 @@ class FrameMemory:
         self._regions = [aligned_memory(size_bytes), aligned_memory(size_bytes)]
         self._turn = 0
 
-    def next(self, size_bytes: int) -> memoryview:
+    def next(self, size_bytes: int, /) -> memoryview:
         """Return the region whose turn it is, `size_bytes` long, with undefined content."""
         assert size_bytes > 0, size_bytes
         assert size_bytes % BLOCK_SIZE == 0, size_bytes

@@ -69,7 +69,8 @@ class FileDevice:
         self._put = put_of(method)
         self._is_direct = method is Method.DIRECT
         self._dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-        self._frames = FrameMemory()
+        self.buffer = FrameMemory().next
+        """Return so many bytes of aligned scratch memory, valid until the next call."""
         self._staging = Staging()
         self._write_fds: dict[str, int] = {}
         # file -> (descriptor, whether it reads past the cache)
@@ -93,10 +94,6 @@ class FileDevice:
     def is_buffered(self) -> bool:
         """Whether writes pass through the page cache, which lies after a failed flush."""
         return not self._is_direct
-
-    def buffer(self, size: int) -> memoryview:
-        """Return `size` bytes of aligned scratch memory, valid until the next call."""
-        return self._frames.next(size)
 
     def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
         """Write and make durable before returning. Raises OSError, once and for all."""

@@ -48,6 +48,8 @@ if TYPE_CHECKING:
     Done = Callable[[BaseException | None], None]
     _Held = tuple[Batch, int, Done]
 
+_BATCH = FrameKind.BATCH
+
 
 class LogTrimmed(LookupError):
     """The batch asked for lies before the log's base."""
@@ -144,7 +146,7 @@ class FileLog(OpenLog[LogWriter]):
     @property
     def busy(self) -> bool:
         """Whether a write is in flight, or waits for the segment that it goes to."""
-        return self._writer.in_flight_count > 0 or self._held is not None
+        return bool(self._writer.in_flight) or self._held is not None
 
     @property
     def wants_seal(self) -> bool:
@@ -163,7 +165,8 @@ class FileLog(OpenLog[LogWriter]):
         if self.failed is not None:
             self._check_running()
         writer = self._writer
-        assert not self.busy, "one write in flight"
+        assert not writer.in_flight, "one write in flight"
+        assert self._held is None, "a batch already waits for the next segment"
         assert batch.op == writer.head_op + 1
         assert batch.prev == writer.head_hash
         size_bytes = frame_bytes(len(batch.data))
@@ -177,7 +180,7 @@ class FileLog(OpenLog[LogWriter]):
                 return
             writer.roll()
             assert writer.has_room(size_bytes), "a frame must fit an empty segment"
-        self._write(FrameKind.BATCH, batch.op, batch.hash, batch.data, durable_op, on_done)
+        self._write(_BATCH, batch.op, batch.hash, batch.data, size_bytes, durable_op, on_done)
 
     @property
     def has_place_for_seal(self) -> bool:
@@ -196,15 +199,21 @@ class FileLog(OpenLog[LogWriter]):
         writer = self._writer
         if not writer.has_room(SEAL_BYTES):
             writer.roll()
-        self._write(FrameKind.SEAL, writer.head_op, NO_HASH, b"", durable_op, on_done)
+        self._write(FrameKind.SEAL, writer.head_op, NO_HASH, b"", SEAL_BYTES, durable_op, on_done)
         return True
 
     def _write(
-        self, kind: int, op: int, body_hash: bytes, body: bytes, durable_op: int, on_done: Done
+        self,
+        kind: int,
+        op: int,
+        body_hash: bytes,
+        body: bytes,
+        size_bytes: int,
+        durable_op: int,
+        on_done: Done,
     ) -> None:
         writer = self._writer
         offset = writer.offset
-        size_bytes = frame_bytes(len(body))
         buffer = self._device.buffer(size_bytes)
         digest = encode_frame_into(
             buffer,
@@ -221,9 +230,11 @@ class FileLog(OpenLog[LogWriter]):
             body_hash=body_hash,
             body=body,
         )
-        batch_hash = body_hash if kind == FrameKind.BATCH else None
+        batch_hash = body_hash if kind == _BATCH else None
         self._writing_seq = writer.begin(digest, size_bytes, durable_op, op, batch_hash)
         self._on_done = on_done
+        if offset < writer.due_offset <= writer.offset:
+            self.on_segment_due()
         self._submitter.submit(writer.file, offset, buffer, self._written)
 
     def _written(self, error: BaseException | None) -> None:

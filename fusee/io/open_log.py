@@ -15,6 +15,8 @@ from fusee.log.segment_writer import SegmentWriter
 from fusee.log.superblock import FILE as SUPERBLOCK
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.log.device import Device, Submitter
     from fusee.log.segment_writer import Preparation
     from fusee.log.superblock import Stored, Superblock
@@ -34,6 +36,8 @@ class OpenLog(Generic[W]):
         """The last attempt to make a segment found none, whatever the file system says."""
         self.failed: BaseException | None = None
         """What stopped the log for ever."""
+        self.on_segment_due: Callable[[], object] = lambda: None
+        """Called when a write passes the offset from which `plan_ahead` has a plan."""
 
     @property
     def superblock(self) -> Superblock:

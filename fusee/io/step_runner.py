@@ -17,7 +17,7 @@ import functools
 import inspect
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import (
     EncodeError,
@@ -45,7 +45,6 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp
     from fusee.engine.run import Run
     from fusee.io.surroundings import Surroundings, Threads
-    from fusee.sdk.op import StepOp
 
 LOGGER = logger("fusee")
 _set_current = CURRENT.set
@@ -79,6 +78,8 @@ class StepRunner:
         self._waiting_async: deque[Attempt] = deque()
         self._waiting_sync: deque[Attempt] = deque()
         self._attempts: dict[Attempt, None] = {}  # In the order in which they began.
+        self.in_flight = self._attempts.keys()
+        """A live view of the attempts whose function has started and not ended."""
         self._async_running = 0
         self._idle: asyncio.Future[None] | None = None
         self._shell = Shell(loop)
@@ -98,7 +99,8 @@ class StepRunner:
 
     def start(self, run: Run, op: PendingOp, attempt: int, first_started_us: int) -> None:
         """Start one attempt as soon as there is room."""
-        token = Attempt(run, cast("StepOp[Any]", op), attempt, first_started_us)
+        step: Any = op  # A `StepOp`; `cast` would cost a call.
+        token = Attempt(run, step, attempt, first_started_us)
         run.in_flight[op.position] = token
         if token.op.spec.is_async:
             if (

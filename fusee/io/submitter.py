@@ -26,6 +26,7 @@ the write is due (bench/submit_switch.py has the figures).
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from queue import SimpleQueue
 from threading import Lock, Thread
 from typing import TYPE_CHECKING
@@ -70,6 +71,7 @@ class Submitter:
         self.mode = SubmitMode(device.flush_ns)
         self._device = device
         self._is_owner_busy = is_owner_busy
+        self._wake = wake
         self._wakeup = Wakeup(wake, self._receive)
         self._writes: SimpleQueue[_Write | None] = SimpleQueue()
         self._clock_ns = clock.monotonic_ns
@@ -82,6 +84,10 @@ class Submitter:
         self._ended: tuple[OnDone, BaseException | None, int] | None = None
         self._thread: Thread | None = None
         self._is_closed = False
+
+    def report_through(self, run: Callable[[Callable[[], None]], None]) -> None:
+        """Let `run` call the function that reports a write of the thread, on the owner's loop."""
+        self._wakeup = Wakeup(self._wake, partial(run, self._receive))
 
     def submit(self, file: str, offset: int, data: bytes | memoryview, on_done: OnDone) -> None:
         """Start a durable write; `data` stays untouched until `on_done`.

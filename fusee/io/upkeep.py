@@ -55,10 +55,11 @@ class Upkeep:
         self._plan_due_ns = 0
         self._again: asyncio.TimerHandle | None = None
         if log is not None:
+            log.on_segment_due = lambda: loop.call_soon(self.look)
             self._look_at_space()
 
     def look(self) -> None:
-        """Begin making the next segment when it is due. Cheap; called after each iteration."""
+        """Check free space and begin making the next segment, if either is due."""
         if self._log is None or self._log.failed is not None:
             return
         now_ns = self._monotonic_ns()

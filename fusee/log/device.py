@@ -30,7 +30,7 @@ class Device(Protocol):
         """Calibrated time of one 4 KiB durable write in nanoseconds, 0 when writes cost nothing."""
         ...
 
-    def buffer(self, size: int) -> memoryview:
+    def buffer(self, size: int, /) -> memoryview:
         """Return `size` bytes of scratch memory aligned for this device, valid until the next call.
 
         Its content is undefined. `size` is a multiple of 4 KiB.

@@ -52,11 +52,11 @@ class LogIndex:
         self._ops: list[int] = []
         self._marks: list[Mark] = []
         self._segment = 0
-        self._due_offset = 0
+        self.due_offset = 0
 
     def is_due(self, segment: int, offset: int) -> bool:
         """Whether a frame at this place deserves a mark."""
-        return offset >= self._due_offset or segment != self._segment
+        return offset >= self.due_offset or segment != self._segment
 
     def add(self, mark: Mark) -> None:
         """Take a mark, at or behind the last one."""
@@ -64,7 +64,7 @@ class LogIndex:
         self._ops.append(mark.base.op)
         self._marks.append(mark)
         self._segment = mark.base.segment
-        self._due_offset = mark.base.offset + MARK_DISTANCE_BYTES
+        self.due_offset = mark.base.offset + MARK_DISTANCE_BYTES
 
     def find(self, op: int) -> Mark | None:
         """Return the last mark before batch `op`, None if the log begins behind it."""

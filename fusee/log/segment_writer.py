@@ -81,7 +81,8 @@ class SegmentWriter:
         self.file_key = header.file_key
         self.offset = offset
         self.size_bytes = header.size_bytes
-        self._due_offset = DATA_START + (header.size_bytes - DATA_START) // 4
+        self.due_offset = DATA_START + (header.size_bytes - DATA_START) // 4
+        """From this offset on, the next segment should be made."""
 
     def has_room(self, size_bytes: int) -> bool:
         """Whether a frame of this size still fits into the segment."""
@@ -131,7 +132,7 @@ class SegmentWriter:
         """
         if self._prepared is not None or self._planned is not None:
             return None
-        if not is_needed and self.offset < self._due_offset:
+        if not is_needed and self.offset < self.due_offset:
             return None
         self._planned = self._plan()
         return self._planned

@@ -34,17 +34,14 @@ class Trim(msgspec.Struct, frozen=True):
     headers: tuple[SegmentHeader, ...]
 
 
-class _Write:
+class _Write(msgspec.Struct, gc=False):
     """A frame in flight."""
 
-    __slots__ = ("durable_op", "is_done", "local_seq", "log_gen", "op")
-
-    def __init__(self, op: int, durable_op: int, local_seq: int, log_gen: int) -> None:
-        self.op = op
-        self.durable_op = durable_op
-        self.local_seq = local_seq
-        self.log_gen = log_gen
-        self.is_done = False
+    op: int
+    durable_op: int
+    local_seq: int
+    log_gen: int
+    is_done: bool = False
 
 
 class LogWriter(SegmentWriter):
@@ -81,7 +78,10 @@ class LogWriter(SegmentWriter):
         self.starts = starts
         self.earlier = earlier
         self.index = index
-        self._pending: deque[_Write] = deque()
+        self._mark_offset = 0
+        """The index needs no mark before this offset of the present segment."""
+        self.in_flight: deque[_Write] = deque()
+        """Frames handed to the disk and not finished."""
         self._witnessed_op = end.witnessed_op
         self._durable_seq = end.local_seq
         self._last_seq = end.local_seq
@@ -90,18 +90,14 @@ class LogWriter(SegmentWriter):
     # ------------------------------------------------------------ frames
 
     @property
-    def in_flight_count(self) -> int:
-        """Frames handed to the disk and not finished."""
-        return len(self._pending)
-
-    @property
     def wants_seal(self) -> bool:
         """Whether something is durable that no later frame witnesses yet (S-7)."""
-        return not self._pending and self.durable_op > self._witnessed_op
+        return not self.in_flight and self.durable_op > self._witnessed_op
 
     def roll(self) -> None:
         """Enter the next segment, noting the state of the log before its first frame."""
         super().roll()
+        self._mark_offset = 0
         self.starts.append(SegmentStart(self.header, self._base()))
 
     def _base(self) -> LogBase:
@@ -126,10 +122,10 @@ class LogWriter(SegmentWriter):
 
         It carries batch `op`; `batch_hash` is None for a seal, which names the head.
         """
-        assert len(self._pending) < WRITES_IN_FLIGHT_MAX
+        assert len(self.in_flight) < WRITES_IN_FLIGHT_MAX
         assert durable_op <= self.durable_op
-        if self.index.is_due(self.header.number, self.offset):
-            self.index.add(Mark(self._base(), self._last_boot))
+        if self.offset >= self._mark_offset:
+            self._add_mark()
         if batch_hash is None:
             assert op == self.head_op
         else:
@@ -137,14 +133,20 @@ class LogWriter(SegmentWriter):
             self.head_op = op
             self.head_hash = batch_hash
         local_seq = self.advance(envelope_hash, size_bytes)
-        self._pending.append(_Write(op, durable_op, local_seq, self.log_gen))
+        self.in_flight.append(_Write(op, durable_op, local_seq, self.log_gen))
         self._last_seq = local_seq
         self._last_boot = self.boot_count
         return local_seq
 
+    def _add_mark(self) -> None:
+        """Enter the present place in the index, if it deserves a mark."""
+        if self.index.is_due(self.header.number, self.offset):
+            self.index.add(Mark(self._base(), self._last_boot))
+        self._mark_offset = self.index.due_offset
+
     def finish(self, local_seq: int) -> int:
         """Note the frame as written and return `durable_op`, which it may have moved."""
-        pending = self._pending
+        pending = self.in_flight
         if pending[0].local_seq == local_seq:
             pending[0].is_done = True
         else:

@@ -30,6 +30,8 @@ class EngineLog:
         self.recent_us: int = ts_us
         self.batches_written: int = 0
         """Grows with each flush."""
+        self.bytes_flushed: int = 0
+        """How many bytes all flushes have carried."""
         self._use(Tickets())
         self._bytes_arrived = 0
         self._clock = clock

@@ -103,6 +103,7 @@ class LocalNode(EngineLog):
 
     def _write(self, batch: Batch, on_done: Callable[[BaseException | None], None]) -> None:
         self.batches_written += 1
+        self.bytes_flushed += len(batch.data)
         self.busy = True
         self._writing_op, self._writing = batch.op, batch
         self.storage.submit(batch, self._durable_op, on_done)
@@ -128,8 +129,8 @@ class LocalNode(EngineLog):
 
     @property
     def needs_seal(self) -> bool:
-        """Whether the last batch has no witness yet (S-7)."""
-        return self._witnessed_op < self._durable_op
+        """Whether the last batch, written or in flight, has no witness yet (S-7)."""
+        return self._witnessed_op < self._writing_op
 
     def seal_if_idle(self) -> bool:
         """Write a seal when the last batch has no witness yet (S-7); return whether it did.

@@ -164,6 +164,7 @@ class Seat(EngineLog):
             self.weigh()
         groups, size_bytes = tickets.hand_on()
         self.batches_written += 1
+        self.bytes_flushed += size_bytes
         self._handed.append((tickets.appended, size_bytes, groups))
         self._below.order(Unit(self.reign, groups, size_bytes, self.recent_us))
         return True

@@ -64,7 +64,7 @@ class Seat:
     is_instant = False
     pressure = Pressure.NONE
     is_full = needs_seal = uncommitted = False
-    batches_written = 0
+    batches_written = bytes_flushed = 0
 
     def __init__(self, group: Group, slot: int) -> None:
         self.slot = slot

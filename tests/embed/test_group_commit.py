@@ -100,7 +100,7 @@ def test_two_read_only_steps_and_then_one_with_effects_cost_one_flush():
     asyncio.run(main())
 
 
-def test_an_iteration_of_the_loop_makes_at_most_one_write():
+def test_under_load_an_iteration_of_the_loop_makes_one_write():
     frames: list[bool] = []
 
     async def main() -> None:

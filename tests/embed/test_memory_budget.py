@@ -15,7 +15,7 @@ from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
 from fusee.engine.budget import WAITING_BYTES, weight_of
 from fusee.io.surroundings import Surroundings
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, spin
 from tests.support.worlds import StillClock
 
 if TYPE_CHECKING:
@@ -44,8 +44,11 @@ class Crowd:
 
     async def turn(self, then_s: float = 0.0) -> None:
         """Let everything happen that needs no time, and then let time pass."""
-        for _ in range(10):
-            await asyncio.sleep(0)
+        await spin()
+        # The housekeeping's timer follows the loop's clock, not the one that this test moves.
+        self.engine.life.housekeeping.make_due()
+        self.engine.life.pump.wake()
+        await spin()
         assert [run async for run in self.engine.runs(limit=1)], "a list waits for the store"
         self.clock.now_us += round(then_s * 1e6)
 

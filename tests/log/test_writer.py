@@ -25,9 +25,9 @@ def test_S_3_only_the_finished_prefix_without_a_gap_is_durable():
     log = writer()
     first, second = put(log, 1), put(log, 2)
     assert log.finish(second) == 0
-    assert log.in_flight_count == 2
+    assert len(log.in_flight) == 2
     assert log.finish(first) == 2
-    assert log.in_flight_count == 0
+    assert len(log.in_flight) == 0
 
 
 def test_a_third_write_in_flight_is_our_bug():

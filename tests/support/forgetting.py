@@ -36,7 +36,7 @@ class ForgettingLoop(LoopAhead):
         if isinstance(pump, Pump):
             pump.turns_max = 1
             # As the engine's own work: an eviction records what has arrived, and may die there.
-            super().call_soon(pump._guarded, partial(self._evict, pump))
+            super().call_soon(pump.guarded, partial(self._evict, pump))
         return handle
 
     def _evict(self, pump: Pump) -> None:
