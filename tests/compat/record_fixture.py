@@ -1,0 +1,136 @@
+"""Write the fixture of a format version with the package of the commit that introduced it.
+
+    python -m tests.compat.record_fixture VERSION COMMIT
+
+A fixture holds a standalone directory that was closed, one that was killed, the directories of a
+group that was killed, an export, and what that commit said of each run. It is never rewritten.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+import tempfile
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import msgspec
+
+from fusee import Cluster, Engine
+from tests.compat import workflows as app
+
+FIXTURES = Path(__file__).with_name("fixtures")
+ADDRESSES = {"a": "127.0.0.1:20901", "b": "127.0.0.1:20902", "c": "127.0.0.1:20903"}
+"""Fixed, because a group's directories name them. They are below the ports of `free_ports`."""
+STORED_EARLY = {
+    "completed": "",
+    "failed": "fail",
+    "cancelled": "cancel",
+    "deleted": "",
+    "parked": "wait",
+    "with-unread-signal": "wait",
+    "sender": "tell",
+}
+STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-step": "step"}
+"""These begin just before the end, so a kill leaves them in the log and not in the run store."""
+PARKED_AFTER_S = 12
+
+
+def fusee_command(*arguments):
+    subprocess.run([sys.executable, "-m", "fusee.cli", *map(str, arguments)], check=True)
+
+
+async def start_runs(engine, states):
+    for name, then in states.items():
+        await engine.options(request_id=name).start(app.checkout, name, app.ORDER, then)
+    await asyncio.sleep(0.1)
+
+
+async def record_runs(engine, report):
+    """Bring runs into every state, and write down what the engine says of them."""
+    await start_runs(engine, STORED_EARLY)
+    await engine.start(app.mixed, "mixed", app.ORDER)
+    await engine.start(app.counter, "continued", 0)
+    await engine.delete("deleted")
+    await asyncio.sleep(PARKED_AFTER_S)
+    names = [*STORED_EARLY.keys() - {"deleted"}, "mixed", "continued"]
+    said = {"mixed saw": await engine.get(app.mixed, "mixed").query(app.progress), "runs": {}}
+    await start_runs(engine, STORED_LATE)
+    for name in sorted([*names, *STORED_LATE]):
+        run = engine.get(
+            {"mixed": app.mixed, "continued": app.counter}.get(name, app.checkout), name
+        )
+        info = msgspec.to_builtins(await run.describe())
+        said["runs"][name] = {
+            "info": {key: info[key] for key in ("ordinal", "status", "started_at", "closed_at")},
+            "journal": msgspec.to_builtins(await run.journal()),
+        }
+    report.write_text(json.dumps(said, indent=1))
+
+
+async def write(kind, place):
+    app.is_recording = True
+    report = place / f"{kind}.json"
+    if kind == "group":
+        async with AsyncExitStack() as stack:
+            for name in ADDRESSES:
+                cluster = Cluster(name, ADDRESSES)
+                opened = Engine.open(place / kind / name, workflows=app.WORKFLOWS, cluster=cluster)
+                engine = await stack.enter_async_context(opened)
+            seeds = ",".join(ADDRESSES.values())
+            await asyncio.to_thread(fusee_command, "cluster", "init", "--seed", seeds)
+            await record_runs(engine, report)
+            os.kill(os.getpid(), signal.SIGKILL)
+    async with Engine.open(place / kind, workflows=app.WORKFLOWS, drain=0) as engine:
+        await record_runs(engine, report)
+        if kind == "killed":
+            os.kill(os.getpid(), signal.SIGKILL)
+    workflows = [app.wrong_checkout, app.mixed, app.counter]
+    async with Engine.open(place / kind, workflows=workflows, drain=0) as engine:
+        await asyncio.sleep(1)
+        assert (await engine.get("checkout", "in-step").describe()).held
+
+
+def without_machine(member):
+    """Leave out the files that describe the recording machine, and the owner of the others."""
+    if Path(member.name).name in {"lock", "calibration.json"}:
+        return None
+    member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+    return member
+
+
+def record(version, commit):
+    from tests.support.release import unpack_release
+
+    target = FIXTURES / f"format-{version}.tar.xz"
+    assert not target.exists(), f"{target} is released and must not change"
+    with tempfile.TemporaryDirectory() as folder:
+        code, place = unpack_release(Path(folder, "code"), commit), Path(folder, "fixture")
+        shutil.copytree(Path(__file__).parent, code / "tests" / "compat")
+        (code / "tests" / "__init__.py").touch()
+        place.mkdir()
+        writers = [
+            subprocess.Popen([sys.executable, "-m", __spec__.name, "write", kind, place], cwd=code)
+            for kind in ("closed", "killed", "group")
+        ]
+        assert [writer.wait() for writer in writers] == [0, -signal.SIGKILL, -signal.SIGKILL]
+        export = ["export", place / "export", "--dir", place / "closed"]
+        subprocess.run([sys.executable, "-m", "fusee.cli", *export], cwd=code, check=True)
+        FIXTURES.mkdir(exist_ok=True)
+        with tarfile.open(target, "w:xz") as archive:
+            archive.add(place, ".", filter=without_machine)
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "write":
+        logging.disable()
+        asyncio.run(write(sys.argv[2], Path(sys.argv[3])))
+    else:
+        record(*sys.argv[1:])

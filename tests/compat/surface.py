@@ -1,0 +1,150 @@
+"""List what programs may rely on: public names, parameters, commands, routes and metrics.
+
+`surface.txt` has one line for each such fact that was ever released. After adding to the public
+surface, run `python -m tests.compat.surface` to record it. That never removes a line.
+"""
+
+from __future__ import annotations
+
+import enum
+import inspect
+from pathlib import Path
+
+import click
+
+import fusee
+import fusee.testing
+from fusee.admin.health_pages import page_of
+from fusee.cli.exits import ExitCode
+from fusee.cli.main import cli
+from tests.admin.scrapes import knowing_everything, scrape
+
+SNAPSHOT = Path(__file__).with_name("surface.txt")
+REQUIRED = " is required"
+# Fusee makes these objects for its users, so their constructors are not public.
+NOT_CONSTRUCTED = {"Context", "Engine", "Op", "Run", "StepContext", "StubCall", "Workflow"}
+# Members that Fusee's own packages use on public classes, and that the manual never offered.
+INTERNAL = {
+    "Cluster": "check_secured tls",
+    "Engine": "life",
+    "Faults": "plan",
+    "Op": "arrive codec default due_us number owner read_only read_signal yielded",
+    "Query": "codecs decode encode",
+    "Signal": "codec decode encode",
+    "Stub": "ask fails_test remember",
+    "Workflow": "hold_reason is_replaced_by",
+}
+ROUTES = ("livez", "readyz", "startupz", "primary", "backup", "status", "metrics")
+
+
+def parameter_facts(name, function):
+    parameters = [
+        one for one in inspect.signature(function).parameters.values() if one.name != "self"
+    ]
+    for position, one in enumerate(parameters):
+        if one.kind is one.VAR_POSITIONAL:
+            yield f"{name} takes more positional arguments"
+        elif one.kind is one.VAR_KEYWORD:
+            yield f"{name} takes more keyword arguments"
+        else:
+            label = f"argument {position}" if one.kind is one.POSITIONAL_ONLY else one.name
+            yield f"{name} takes {label}"
+            if one.kind is one.POSITIONAL_OR_KEYWORD:
+                yield f"{name} takes {label} at position {position}"
+            if one.default is one.empty:
+                yield f"{name} takes {label}, which{REQUIRED}"
+
+
+def function_facts(name, function):
+    yield name
+    if inspect.iscoroutinefunction(function):
+        yield f"{name} is async"
+    yield from parameter_facts(name, function)
+
+
+def class_facts(name, cls):
+    yield name
+    own = [base for base in cls.__mro__ if base.__module__.startswith("fusee")]
+    if issubclass(cls, BaseException):
+        # Journals store this name, so the class cannot move.
+        yield f"{name} is recorded as {cls.__module__}:{cls.__qualname__}"
+        yield from (f"{name} is a {base.__name__}" for base in cls.__mro__[1:-1])
+    if issubclass(cls, enum.Enum):
+        yield from (f"{name}.{member.name} is {member.value}" for member in cls)
+        return
+    if cls.__name__ not in NOT_CONSTRUCTED and any("__init__" in vars(base) for base in own):
+        yield from parameter_facts(name, cls.__init__)
+    members = {member for base in own for member in (*vars(base), *inspect.get_annotations(base))}
+    for member in members:
+        if member.startswith("_") or member in INTERNAL.get(cls.__name__, "").split():
+            continue
+        value = getattr(cls, member, None)
+        if inspect.isfunction(value) or inspect.ismethod(value):
+            yield from function_facts(f"{name}.{member}", value)
+        else:
+            yield f"{name}.{member}"
+
+
+def python_facts(module):
+    for public in module.__all__:
+        value, name = getattr(module, public), f"{module.__name__}.{public}"
+        yield from (class_facts if inspect.isclass(value) else function_facts)(name, value)
+
+
+def command_facts(name, command):
+    yield name
+    arguments = [one for one in command.params if isinstance(one, click.Argument)]
+    for one in command.params:
+        labels = [*one.opts, *one.secondary_opts]
+        for label in [f"argument {arguments.index(one)}"] if one in arguments else labels:
+            yield f"{name} takes {label}"
+            if one.required:
+                yield f"{name} takes {label}, which{REQUIRED}"
+            if one.envvar:
+                yield f"{name} reads {label} from {one.envvar}"
+            for choice in getattr(one.type, "choices", ()):
+                yield f"{name} takes {label} {choice}"
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for child in command.list_commands(context):
+            yield from command_facts(f"{name} {child}", command.get_command(context, child))
+
+
+def operator_facts():
+    vitals = knowing_everything()
+    for sample in scrape(vitals).samples:
+        yield f"metric {sample.name}"
+        yield from (f"metric {sample.name} has the label {label}" for label in sample.labels)
+    yield from (f"route /{route}" for route in ROUTES if page_of(route, "", vitals).code != 404)
+    yield from (f"exit code {code.name} is {code.value}" for code in ExitCode)
+
+
+def current_facts():
+    return {
+        *python_facts(fusee),
+        *python_facts(fusee.testing),
+        *command_facts("command fusee", cli),
+        *operator_facts(),
+    }
+
+
+def recorded_facts():
+    return set(SNAPSHOT.read_text().splitlines()) if SNAPSHOT.exists() else set()
+
+
+def breaks(recorded, current):
+    """Return what stops an older program: a fact that is gone, or a new required argument."""
+    gone = [f"gone: {fact}" for fact in recorded - current if not fact.endswith(REQUIRED)]
+    demanded = [
+        f"new: {fact}"
+        for fact in current - recorded
+        if fact.endswith(REQUIRED) and fact.partition(" takes ")[0] in recorded
+    ]
+    return sorted(gone + demanded)
+
+
+if __name__ == "__main__":
+    recorded, current = recorded_facts(), current_facts()
+    if found := breaks(recorded, current):
+        raise SystemExit("\n".join(["this change breaks released programs:", *found]))
+    SNAPSHOT.write_text("".join(f"{fact}\n" for fact in sorted(recorded | current)))

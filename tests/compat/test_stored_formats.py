@@ -1,0 +1,122 @@
+"""What each released format version stored opens with today's code, and its runs finish."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import socket
+import tarfile
+import tempfile
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from fusee import Cluster, Engine, RunNotFound, WorkflowFailed
+from fusee.base.addresses import split_address
+from fusee.testing import Replayer
+from tests.compat import workflows as app
+from tests.compat.record_fixture import ADDRESSES, FIXTURES
+from tests.support.aio import in_loop
+
+pytestmark = pytest.mark.real
+CHARGED = "9.90 charged then"
+"""The result that the fixture holds. A step that ran again would say "now"."""
+
+
+@pytest.fixture(params=sorted(FIXTURES.glob("*.tar.xz")), ids=lambda path: path.name.split(".")[0])
+def stored(request, tmp_path):
+    with tarfile.open(request.param) as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path
+
+
+@pytest.fixture
+def group_ports():
+    """Take turns with other test processes at the fixed ports of the stored group."""
+    with Path(tempfile.gettempdir(), "fusee-compat-ports.lock").open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for address in ADDRESSES.values():
+            socket.create_server(split_address(address)).close()  # Fails if a stranger is there.
+        yield
+
+
+async def check_recorded_state(engine, said):
+    """Each run has the identity and the journal that the writing engine reported."""
+    for name, recorded in said["runs"].items():
+        run = engine.get({"mixed": "mixed", "continued": "counter"}.get(name, "checkout"), name)
+        info = msgspec.to_builtins(await run.describe())
+        is_closed = recorded["info"]["closed_at"] is not None
+        for key in recorded["info"] if is_closed else ("ordinal", "started_at"):
+            assert info[key] == recorded["info"][key], (name, key)
+        journal = msgspec.to_builtins(await run.journal())
+        assert len(journal) >= len(recorded["journal"]), name
+        for entry, old in zip(journal, recorded["journal"], strict=False):
+            keys = old if old["delivered"] else ("position", "kind", "name", "input", "at")
+            assert {key: entry[key] for key in keys} == {key: old[key] for key in keys}, name
+
+
+async def check_runs_finish(engine, said):
+    def checkout(name):
+        return engine.get(app.checkout, name)
+
+    assert await checkout("completed").result() == [CHARGED]
+    assert await checkout("sender").result() == [CHARGED]
+    with pytest.raises(WorkflowFailed, match="tea is sold out"):
+        await checkout("failed").result()
+    with pytest.raises(WorkflowFailed, match="StepCancelled"):
+        await checkout("cancelled").result()
+    with pytest.raises(RunNotFound):
+        await checkout("deleted").describe()
+
+    assert await checkout("sleeping").result() == [CHARGED]
+    assert await checkout("retrying").result() == [CHARGED, "attempt 2"]
+    assert await checkout("in-step").result() == [CHARGED, "in-step/1/3"]
+    notes = {"parked": "no note", "waiting": "no note", "with-unread-signal": "from another run"}
+    for name, note in notes.items():
+        assert await checkout(name).query(app.progress) == [CHARGED]
+        await checkout(name).signal(app.go, "go")
+        assert await checkout(name).result() == [CHARGED, "go", note]
+
+    await engine.get(app.mixed, "mixed").signal(app.go, "go")
+    assert await engine.get(app.mixed, "mixed").result() == said["mixed saw"]
+    await engine.get(app.counter, "continued").signal(app.go, "go")
+    assert await engine.get(app.counter, "continued").result() == 2
+
+    repeated = engine.options(request_id="completed")
+    assert await repeated.run(app.checkout, "completed", app.ORDER, "") == [CHARGED]
+    assert await engine.run(app.checkout, "new", app.ORDER, "") == ["9.90 charged now"]
+    assert (await engine.count("Customer = 'ada'")).total == 11
+    assert (await engine.count("status = 'running'")).total == 0
+
+
+@pytest.mark.parametrize("kind", ["closed", "killed"])
+@in_loop
+async def test_a_standalone_directory_opens_and_its_runs_finish(stored, kind):
+    said = json.loads((stored / f"{kind}.json").read_text())
+    async with Engine.open(stored / kind, workflows=app.WORKFLOWS) as engine:
+        await check_recorded_state(engine, said)
+        await check_runs_finish(engine, said)
+    async with Engine.open(stored / kind, workflows=app.WORKFLOWS) as engine:
+        await check_recorded_state(engine, said)
+
+
+@pytest.mark.usefixtures("group_ports")
+@in_loop
+async def test_a_group_opens_and_its_runs_finish(stored):
+    said = json.loads((stored / "group.json").read_text())
+    async with AsyncExitStack() as stack:
+        for name in ADDRESSES:
+            cluster = Cluster(name, ADDRESSES)
+            opened = Engine.open(stored / "group" / name, workflows=app.WORKFLOWS, cluster=cluster)
+            engine = await stack.enter_async_context(opened)
+        await check_recorded_state(engine, said)
+        await check_runs_finish(engine, said)
+
+
+def test_an_export_replays_with_its_code_and_with_no_other(stored):
+    replays = Replayer(app.WORKFLOWS).replay_dir(stored / "export")
+    assert (replays.same, replays.different, replays.without_code) == (14, {}, ())
+
+    assert len(Replayer([app.wrong_checkout]).replay_dir(stored / "export").different) == 10
