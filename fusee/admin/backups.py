@@ -13,11 +13,13 @@ from msgspec.structs import replace
 from fusee.admin.group_view import BEHIND, CUT_OFF, Part
 from fusee.admin.health import LAG_MS_MAX
 from fusee.base.limits import WINDOW_BATCHES_MAX
-from fusee.vr.patience import SILENCE_NS_MAX
 
 if TYPE_CHECKING:
     from fusee.admin.group_view import ReplicaView
     from fusee.wire.operators import PeerStanding
+
+CUT_OFF_MS = 2_000
+"""A backup that has answered no heartbeat for this long is shown as cut off."""
 
 
 def as_backup(replica: ReplicaView, peer: PeerStanding, head_op: int) -> ReplicaView:
@@ -39,8 +41,8 @@ def as_backup(replica: ReplicaView, peer: PeerStanding, head_op: int) -> Replica
 
 
 def is_cut_off(echo_ms: float) -> bool:
-    """Whether the newest heartbeat that a backup has answered is older than any group waits."""
-    return echo_ms * 1_000_000 > SILENCE_NS_MAX
+    """Whether the newest heartbeat that a backup has answered is too old for it to be of help."""
+    return echo_ms > CUT_OFF_MS
 
 
 def is_behind(lag_ops: int, lag_ms: float | None) -> bool:

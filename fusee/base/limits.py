@@ -126,6 +126,10 @@ MEMBER_ADDRESS_BYTES_MAX = 260
 """A DNS name and a port. Two tables of members fit a superblock, and one a question."""
 HELLO_BYTES_MAX = 4 * KIB
 """Nobody who has not been let in makes a replica keep more than this."""
+SILENCE_NS_MIN = 150_000_000
+"""The shortest silence timeout that can be configured. The first release had it as a constant."""
+SILENCE_NS_MAX = 3_600_000_000_000
+"""The longest one, with or without back-off."""
 HANDOVER_GRACE_S = 2.0
 """So long functions may take to end before the lead is handed over, if nobody says otherwise."""
 HANDOVER_SETTLE_S = 0.5

@@ -354,7 +354,7 @@ class GroupNode:
             self._take_decided(leading)
         if leading is None:
             leading = self._take_role()
-        is_halted = state.is_abdicated or self.passing.target is not None
+        is_halted = state.has_lost_right or self.passing.target is not None
         if leading is not self._next.leading or is_halted != self._next.is_halted:
             self._next = replace(self._next, leading=leading, is_halted=is_halted)
             self.watched.is_leading = leading is not None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.batch import BadBatch, decode_batch
-from fusee.vr import clocks, writing
+from fusee.vr import backoff, clocks, writing
 from fusee.vr.asking import ask
 from fusee.vr.choice import Diverged
 from fusee.vr.deciding import set_commit
@@ -107,6 +107,9 @@ def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -
     state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)
     state.checkpoints.agree(message.agreed)
     hear_acked(state, message.acked)
+    if message.backoff_ns or state.backoff.timeout_ns:
+        backoff.decay(state, now_ns)
+        backoff.adopt(state, message.backoff_ns)
     state.echo_ns, state.echo_us = message.sent_ns, clocks.said_us(state, now_ns)
     adopt(state, message.silence_ns)
     acknowledge(state, ready)

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.vr import installing
+from fusee.vr import backoff, installing
 from fusee.vr.asking import ask
 from fusee.vr.deciding import beat
 from fusee.vr.leaving import patience_ns, silence_ns, would_leave
 from fusee.vr.mending import is_missing
-from fusee.vr.patience import judge
+from fusee.vr.patience import abdication_ns, judge
 from fusee.vr.promises import may_speak
 from fusee.vr.reads import quorum_ns
 from fusee.vr.state import ReplicaStatus
@@ -48,17 +48,21 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     until_ns = since_ns + state.quorum_ns
     state.overslept_ns = late_ns + (state.overslept_ns if until_ns == state.quorum_until_ns else 0)
     state.quorum_until_ns = until_ns
-    state.is_abdicated = now_ns > until_ns
+    state.has_lost_right = now_ns > until_ns
+    backoff.measure_pause(state, now_ns, since_ns)
+    abdicate_ns = abdication_ns(state)
+    state.is_abdicated = now_ns > since_ns + abdicate_ns
     # Who has slept has no right to act, but may ask once more: the others may be there still.
     since_ns += state.overslept_ns
     if not _is_due(state, now_ns):
         return
-    if now_ns <= since_ns + state.quorum_ns:
+    if now_ns <= since_ns + abdicate_ns:
         # SD-1: otherwise it is silent, or its heartbeats would hinder the others.
-        judge(state, now_ns)
+        judge(state)
+        backoff.decay(state, now_ns)
         beat(state, now_ns, ready)
         ask(state, now_ns, ready)
-    elif now_ns > since_ns + 2 * state.quorum_ns and would_leave(state, now_ns, ready):
+    elif now_ns > since_ns + 2 * abdicate_ns and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)  # SD-2
 
 

@@ -35,6 +35,7 @@ def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         head_op=state.head_op,
         sent_ns=now_ns,
         silence_ns=state.silence_ns,
+        backoff_ns=state.backoff.timeout_ns,
         settled_op=state.checkpoints.settled_op,
         agreed=state.checkpoints.agreed,
         acked=tuple(state.durable.get(slot, 0) for slot in range(state.member_count)),

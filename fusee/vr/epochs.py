@@ -16,14 +16,15 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import Epoch
 from fusee.log.batch import BatchKind
-from fusee.vr import learning, normal, remembering, view_change
+from fusee.vr import announcements, learning, normal, remembering, view_change
 from fusee.vr.asking import may_ask
 from fusee.vr.messages import EpochBegun, GetView, Prepare
 from fusee.vr.promises import may_speak
 from fusee.vr.quorum import quorum_size
-from fusee.vr.table import Table, section_of
+from fusee.vr.table import Table, sections_of
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -39,13 +40,19 @@ def may_end(state: ReplicaState, now_ns: int) -> bool:
         and normal.can_propose(state)
         and state.commit_op >= state.barrier_op
         and learning.are_near(state, now_ns)
+        and _can_all_read(state, state.wish.format_level)
     )
+
+
+def _can_all_read(state: ReplicaState, level: int) -> bool:
+    """Whether a level is the group's already, or every member has announced it (K-4)."""
+    return level == state.table.format_level or not announcements.slots_unready_for(state, level)
 
 
 def end(state: ReplicaState, now_us: int, ready: Ready) -> Batch:
     """Order the last batch of the epoch."""
     assert state.wish is not None
-    sections = [section_of(state.wish.members)]
+    sections = sections_of(state.wish.members, state.wish.format_level)
     return normal.propose(state, sections, now_us, ready, BatchKind.EPOCH)
 
 
@@ -71,10 +78,16 @@ def _next_view(state: ReplicaState, table: Table) -> int:
 
 def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Ready) -> None:
     """Go by another table. Nothing that shows it leaves before it is durable (G-1)."""
+    if table.format_level > state.readable_level:
+        raise DirectoryRefused(
+            f"the group has committed format level {table.format_level}, and this release reads"
+            f" up to level {state.readable_level}. Upgrade Fusee on this replica"
+        )
     remembering.gather(state)
     durable_op = state.durable_op
     before, state.table = state.table, replace(table, view=view)
     remembering.forget_others(state)
+    announcements.limit_right_to_act(state)
     state.epoch = Epoch(table.epoch)
     state.member_count = len(table.members)
     state.quorum = quorum_size(state.member_count)
@@ -98,11 +111,11 @@ def on_other_epoch(
         table = state.table
         if table.start.op and may_speak(state):
             begun = EpochBegun(
-                epoch=state.epoch, view=state.view, members=table.members, start=table.start
+                state.epoch, state.view, table.members, table.start, table.format_level
             )
             ready.messages.append((slot, begun))
     elif isinstance(message, EpochBegun):
-        table = Table(message.epoch, message.members, message.start)
+        table = Table(message.epoch, message.members, message.start, 0, message.format_level)
         _begin(state, table, max(message.view, state.view + 1), now_ns, ready)
     elif not isinstance(message, Prepare) or may_ask(state, now_ns):
         # Who still fetches a log of its own epoch uses up every turn to ask.

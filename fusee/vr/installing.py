@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber, View
 from fusee.log.superblock import BatchId
-from fusee.vr import checkpoints, ending, jumping, patience, staging
+from fusee.vr import checkpoints, ending, jumping, staging
 from fusee.vr.asking import BATCHES_PER_MESSAGE_MAX, may_ask
 from fusee.vr.backup import acknowledge
 from fusee.vr.choice import Diverged
@@ -173,7 +173,7 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
 def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     state.durable = {state.slot: state.durable_op}  # V-8: acks of an earlier view are void.
     state.heard_ns.clear()
-    patience.begin(state, now_ns)
+    state.lags_ns.clear()  # The silence of the last primary holds until others have answered.
     state.view_since_ns = now_ns
     state.barrier_op = state.head_op
     decide(state)  # Alone the own disk is the quorum, and nobody's ack will follow.

@@ -24,21 +24,23 @@ class Wish(msgspec.Struct):
     """A table that an operator wants. It ends with the view of the primary that was asked."""
 
     members: tuple[Member, ...]
+    format_level: int
     durable: dict[int, int]
     """How far each learner holds the log of this view, by its number as a guest."""
     heard_ns: dict[int, int]
 
 
-def wish(state: ReplicaState, members: tuple[Member, ...]) -> bool:
+def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
     """Let the primary prepare for another table; False while it is to have a third (M-11)."""
     assert state.is_normal
     assert state.is_primary
+    level = max(level, state.table.format_level)
     if state.wish is not None:
-        return state.wish.members == members
+        return state.wish.members == members and state.wish.format_level == level
     if state.ending is not None:
         return False
     state.guests = Table(members=members).without(state.table)
-    state.wish = Wish(members, {guest.slot: -1 for guest in state.guests}, {})
+    state.wish = Wish(members, level, {guest.slot: -1 for guest in state.guests}, {})
     return True
 
 

@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from fusee.base.limits import SILENCE_NS_MIN
+from fusee.vr import backoff
 from fusee.vr.messages import ExitView
 from fusee.vr.promises import may_speak
 
@@ -57,19 +59,29 @@ def asks(state: ReplicaState, slot: int, now_ns: int) -> bool:
 def silence_ns(state: ReplicaState) -> int:
     """How long this backup waits for its primary.
 
-    Members wait for different times, the next primary the shortest one, so that two of them
-    do not move on at cross purposes.
+    A paused process keeps its connections. So back-off applies only while the primary is
+    connected, and never delays the replacement of one that was killed (N-14).
     """
-    behind = (state.slot - state.view - 1) % state.member_count
-    return state.silence_ns * (2 * state.member_count + behind) // (2 * state.member_count)
+    backoff_ns = backoff.timeout_ns(state) if state.primary in state.connected else 0
+    return max(_staggered(state, state.silence_ns), backoff_ns)
 
 
 def patience_ns(state: ReplicaState) -> int:
     """How long this member waits for a view to begin: longer with each one that failed (V-5).
 
     A silence that was learned (N-13) is not doubled: after 2 s, two dead members in a row would
-    cost half a minute. What doubles is the shortest one.
+    cost half a minute. What doubles is the configured one. If the view's primary is not even
+    connected it is probably dead as well, and the wait starts from the shortest timeout.
     """
-    patience_ns = 2 * silence_ns(state)
+    base_ns, learned_ns = state.timing.silence_ns, state.silence_ns
+    if not state.is_primary and state.primary not in state.connected:
+        base_ns = learned_ns = min(base_ns, SILENCE_NS_MIN)
     failed = min(state.views_failed, 6)
-    return max(patience_ns, (patience_ns * state.timing.silence_ns // state.silence_ns) << failed)
+    return 2 * _staggered(state, max(learned_ns, base_ns << failed))
+
+
+def _staggered(state: ReplicaState, wait_ns: int) -> int:
+    """Members wait for different times, the next primary the shortest one, so that two of them
+    do not move on at cross purposes."""
+    behind = (state.slot - state.view - 1) % state.member_count
+    return wait_ns * (2 * state.member_count + behind) // (2 * state.member_count)

@@ -17,6 +17,7 @@ from enum import IntEnum
 import msgspec
 
 from fusee.base.checksum import NO_HASH
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered
 
 
@@ -85,6 +86,8 @@ class Commit(Message, frozen=True, tag=3):
     """f + 1 members have a checkpoint of this op or of a later one (C-4)."""
     agreed: Checkpoint = Checkpoint()
     """A checkpoint that a quorum has named alike (C-18)."""
+    backoff_ns: int = 0
+    """The primary's back-off (N-14)."""
 
 
 class ExitView(Message, frozen=True, tag=4):
@@ -158,12 +161,15 @@ class EpochBegun(Message, frozen=True, tag=12):
     members: tuple[Member, ...]
     start: BatchId
     """The batch that ended the epoch before, which is decided."""
+    format_level: int = INITIAL_LEVEL
 
 
 class Reminder(Message, frozen=True, tag=13):
     """What the sender knows the members to have said. Who is named compares it with itself."""
 
     remembered: tuple[Remembered, ...]
+    backoff_ns: int = 0
+    """The sender's back-off (N-14)."""
 
 
 class Introduction(Message, frozen=True, tag=14):
@@ -172,6 +178,10 @@ class Introduction(Message, frozen=True, tag=14):
     own: Remembered
     fault: str = ""
     """Why this replica does not speak for its member any more."""
+    readable_level: int = INITIAL_LEVEL
+    """The newest format level that the sender reads (K-4)."""
+    silence_ns: int = 0
+    """The sender's configured silence timeout (N-15); 0 from the first release."""
 
 
 class Offer(Message, frozen=True, tag=20):

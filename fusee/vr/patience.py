@@ -2,51 +2,42 @@
 
     each member --PrepareOk: how late its loop wakes--> primary --Commit: the silence--> all
 
-A replica shares its process with an application. Where that computes for 30 ms at a time, 150 ms
-without a word prove nothing. So the silence after which a primary is suspected follows what the
-loops of the group have measured, and a primary's right to act ends well before it.
+A replica shares its process with an application. If that computes for 200 ms at a time, one second
+without a message proves little. So the silence after which a primary is suspected grows with the
+lag that the members measure. Single long pauses are covered by `fusee.vr.backoff` instead.
 
-The order matters when the silence grows: the others wait longer at once, the primary trusts in
-that only when nobody can be left who has not heard of it.
+Neither changes the primary's right to act; see `fusee.vr.announcements`.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.vr import backoff
+
 if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 LAG_FACTOR = 10
-SILENCE_NS_MAX = 2_000_000_000
+LAG_SILENCE_NS_MAX = 2_000_000_000
+"""Lag alone lengthens the silence timeout up to this."""
 
 
-def begin(state: ReplicaState, now_ns: int) -> None:
-    """This member leads: what it heard from the last primary holds until others have spoken."""
-    state.lags_ns.clear()
-    state.patient_ns = now_ns + SILENCE_NS_MAX
-
-
-def judge(state: ReplicaState, now_ns: int) -> None:
+def judge(state: ReplicaState) -> None:
     """The primary chooses the silence of its group, before each heartbeat."""
     if len(state.lags_ns) + 1 < state.quorum:
         return  # Too few have spoken in this view to know better than the last primary.
     wanted_ns = LAG_FACTOR * max((state.lag_ns, *state.lags_ns.values()))
-    silence_ns = min(max(wanted_ns, state.timing.silence_ns), SILENCE_NS_MAX)
-    if silence_ns > state.silence_ns:
-        state.patient_ns = now_ns + SILENCE_NS_MAX
-    state.silence_ns = silence_ns
-    quorum_ns = right_ns(state, silence_ns)
-    if quorum_ns < state.quorum_ns or now_ns >= state.patient_ns:
-        state.quorum_ns = quorum_ns
+    adopt(state, min(wanted_ns, LAG_SILENCE_NS_MAX))
 
 
 def adopt(state: ReplicaState, silence_ns: int) -> None:
-    """A backup waits as long as its primary says."""
-    state.silence_ns = min(max(silence_ns, state.timing.silence_ns), SILENCE_NS_MAX)
-    state.quorum_ns = min(state.quorum_ns, right_ns(state, state.silence_ns))
+    """Wait as long as the primary says, within this replica's own settings."""
+    timing = state.timing
+    state.silence_ns = max(min(silence_ns, timing.silence_max_ns), timing.silence_ns)
 
 
-def right_ns(state: ReplicaState, silence_ns: int) -> int:
-    """Return how long a primary may act without its quorum, of a silence."""
+def abdication_ns(state: ReplicaState) -> int:
+    """Return how long a primary goes on without a quorum: two thirds of the silence (SD-1)."""
+    silence_ns = max(state.silence_ns, backoff.timeout_ns(state))
     return silence_ns * state.timing.quorum_ns // state.timing.silence_ns

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.log.superblock import Remembered
+from fusee.vr import announcements, backoff
 from fusee.vr.messages import Introduction, Reminder
 from fusee.vr.promises import save
 from fusee.vr.ready import Ready
@@ -75,6 +76,7 @@ def forget_others(state: ReplicaState) -> None:
     members = {row.incarnation for row in state.table.members}
     state.remembered = {of: row for of, row in state.remembered.items() if of in members}
     state.faults = {of: fault for of, fault in state.faults.items() if of in members}
+    state.announced = {of: said for of, said in state.announced.items() if of in members}
 
 
 # ---------------------------------------------------------------- judging oneself
@@ -152,7 +154,7 @@ def remind(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
     """Tell others what this replica remembers, of them and of everybody."""
     gather(state)
     rows = tuple(state.remembered.values())
-    message = Reminder(epoch=state.epoch, view=state.saved_view, remembered=rows)
+    message = Reminder(state.epoch, state.saved_view, rows, state.backoff.timeout_ns)
     ready.messages += [(slot, message) for slot in slots]
 
 
@@ -162,13 +164,21 @@ def on_reminder(state: ReplicaState, slot: int, message: Reminder, ready: Ready)
     Otherwise an old copy, started beside its member, would depose it by being the later start.
     """
     hear(state, message.remembered)
+    backoff.adopt(state, message.backoff_ns)
     ready.messages.append((slot, _introduction(state, "")))
 
 
 def _introduction(state: ReplicaState, fault: str) -> Introduction:
     life = state.lives[-1] if state.lives else b""
     own = Remembered(state.incarnation, state.boot, life, state.saved_view)
-    return Introduction(epoch=state.epoch, view=state.saved_view, own=own, fault=fault)
+    return Introduction(
+        epoch=state.epoch,
+        view=state.saved_view,
+        own=own,
+        fault=fault,
+        readable_level=state.readable_level,
+        silence_ns=state.timing.silence_ns,
+    )
 
 
 def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready: Ready) -> None:
@@ -182,6 +192,7 @@ def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready
         state.faults[own.incarnation] = message.fault
         return
     state.faults.pop(own.incarnation, None)
+    announcements.on_introduction(state, message)
     if _note(state, own):
         # Once a start, so that an older copy is known even if this replica starts again, too.
         state.has_more_to_save = True

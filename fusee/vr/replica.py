@@ -186,13 +186,14 @@ class Replica:
         batch = normal.propose(self.state, (), now_us, ready, BatchKind.CHECKPOINT_MARK)
         return batch, ready
 
-    def wish(self, members: tuple[Member, ...]) -> bool:
+    def wish(self, members: tuple[Member, ...], level: int = 0) -> bool:
         """Have other members, if this replica leads and nobody else wants others (M-11).
 
-        It is done when the table of the state has them. The wish ends with the view.
+        With a `level` above the group's, raise the format level to that (K-4). It is done when
+        the table of the state has the members and the level. The wish ends with the view.
         """
         state = self.state
-        return state.is_normal and state.is_primary and learning.wish(state, members)
+        return state.is_normal and state.is_primary and learning.wish(state, members, level)
 
     def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
         """Wish for these members no more, unless the group decides about them already."""
@@ -247,6 +248,7 @@ class Replica:
     def on_connected(self, slot: int, now_ns: int) -> Ready:
         """Somebody can be spoken to, perhaps another process than before (RM-2)."""
         ready = Ready()
+        self.state.connected.add(slot)
         if self.state.status not in _DEAF:
             pacing.on_connected(self.state, slot)
             remembering.on_connected(self.state, slot, ready)
@@ -254,6 +256,10 @@ class Replica:
 
     def on_disconnected(self, slot: int, now_ns: int) -> Ready:
         """A connection has ended: a hint that its member is dead (N-11)."""
+        self.state.connected.discard(slot)
+        return self._suspect(slot, now_ns)
+
+    def _suspect(self, slot: int, now_ns: int) -> Ready:
         ready = Ready()
         state = self.state
         is_suspect = slot == state.primary and not state.is_primary
@@ -264,7 +270,7 @@ class Replica:
     def suspect(self, now_ns: int) -> Ready:
         """An operator takes the primary for dead, and tells others so, who may hear it later."""
         self.state.suspect_until_ns = now_ns + leaving.OPERATOR_NS
-        return self.on_disconnected(self.state.primary, now_ns)
+        return self._suspect(self.state.primary, now_ns)
 
     def on_message(self, slot: int, message: AnyMessage, now_ns: int) -> Ready:
         """A member of this group has said something."""

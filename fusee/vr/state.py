@@ -11,10 +11,13 @@ from typing import Any
 
 import msgspec
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BATCHES_MAX
 from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered, Unknown
+from fusee.vr.announcements import Announcement, limit_right_to_act
+from fusee.vr.backoff import Backoff
 from fusee.vr.checkpoints import Checkpoints
 from fusee.vr.choice import Opinion, Undecided
 from fusee.vr.clocks import UNBOUNDED, TimeBounds
@@ -39,7 +42,7 @@ class ReplicaStatus(Enum):
 
 
 class Timing(msgspec.Struct, frozen=True):
-    """How long a replica waits for others; DESIGN of the defaults in replication.md."""
+    """How long a replica waits for others; docs/internals/replication.md explains the defaults."""
 
     heartbeat_ns: int = 10 * MS
     silence_ns: int = 1000 * MS
@@ -48,6 +51,10 @@ class Timing(msgspec.Struct, frozen=True):
     """A primary that hears no quorum for so long stops acting; shorter than the silence (SD-1)."""
     retry_ns: int = 20 * MS
     """What was asked for is asked for again, of another member."""
+    silence_max_ns: int = 60_000 * MS
+    """Back-off lengthens the silence timeout up to this (N-14)."""
+    backoff_decay_ns: int = 300_000 * MS
+    """The time constant of the back-off's decay: it halves in 3.5 minutes."""
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -138,6 +145,13 @@ class ReplicaState(msgspec.Struct):
     """Who hears what members hear, and has no say: learners, and the members of the last epoch
     until this one has begun here."""
 
+    readable_level: int = NEWEST_LEVEL
+    """The newest format level that this process reads. The group's is in `table` (K-4)."""
+    announced: dict[bytes, Announcement] = {}
+    """What the other members have announced to this process, by incarnation."""
+    connected: set[int] = set()
+    """The slots to which there is a connection."""
+
     # What members are known to have said (RM-1).
     boot: int = 0
     """Which start of the own directory this is."""
@@ -208,6 +222,8 @@ class ReplicaState(msgspec.Struct):
     told_op: int = -1
     """So much is committed, by the heartbeats heard since this process began; -1 before the first.
     A backup that has just come back may hold far less. For operators: nothing is decided by it."""
+    has_lost_right: bool = False
+    """At its last tick this primary had no right to act. It may still order batches."""
     is_abdicated: bool = False
     beat_ns: int = 0
     """When this replica last spoke on its own account. Heartbeats for reads do not count: at its
@@ -226,11 +242,12 @@ class ReplicaState(msgspec.Struct):
     timing: Timing = Timing()
     limits: Limits = Limits()
 
-    # How long members wait for each other (N-13). At least what `timing` says.
+    # How long members wait for each other.
     silence_ns: int = 0
+    """The configured silence timeout, lengthened by lag (N-13) but not by back-off."""
     quorum_ns: int = 0
-    patient_ns: int = 0
-    """From then on all others wait for the present silence."""
+    """How long a quorum's answer gives the primary the right to act (N-15)."""
+    backoff: Backoff = msgspec.field(default_factory=Backoff)
     lag_ns: int = 0
     """How late this member's loop wakes, but for one time in a thousand."""
     lags_ns: dict[int, int] = {}
@@ -255,7 +272,7 @@ class ReplicaState(msgspec.Struct):
         """Derive the quorum once: it is read on every commit."""
         self.quorum = quorum_size(self.member_count)
         self.silence_ns = self.silence_ns or self.timing.silence_ns
-        self.quorum_ns = self.quorum_ns or self.timing.quorum_ns
+        limit_right_to_act(self)
 
     @property
     def primary(self) -> int:

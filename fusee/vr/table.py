@@ -4,6 +4,9 @@ An epoch ends with one batch of its log, which holds the complete next table (M-
 known by their incarnation: who takes over a slot is somebody else (M-10). Who is in no slot, a
 learner or a replica that was removed, is a *guest* and has a number behind all slots: what it
 says cannot be mistaken for a member's word (M-8).
+
+The table also holds the group's format level (K-4). Raising the level begins an epoch with the same
+members, so the level is decided, stored and told to absent members exactly as the members are.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import MEMBERS_MAX
 from fusee.log.batch import BatchKind, sections
@@ -28,7 +32,9 @@ FIRST_EPOCH = 1
 GUESTS_FROM = MEMBERS_MAX
 """Slots of members are below; the guest for slot s has number `GUESTS_FROM + s`."""
 TABLE_SHARD = 0
-"""The one section of a batch that ends an epoch."""
+"""The section with the members, in a batch that ends an epoch."""
+LEVEL_SHARD = 1
+"""The section with the format level. It is left out at level 1: the first release stops at it."""
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -42,6 +48,7 @@ class Table(msgspec.Struct, frozen=True):
     view: int = 0
     """With which view this replica entered the epoch. Its log is one of the epoch only if it is
     of this or a later view: views of two epochs do not compare."""
+    format_level: int = INITIAL_LEVEL
 
     def place_of(self, incarnation: bytes, slot: int) -> int:
         """Return the slot of a directory that is to be in `slot`, or its number as a guest."""
@@ -73,9 +80,12 @@ def guests_of(superblock: Superblock) -> tuple[Member, ...]:
     return Table(members=superblock.outside).without(Table(members=superblock.members))
 
 
-def section_of(members: Sequence[Member]) -> tuple[int, bytes]:
-    """Return the section of the batch that names the next members."""
-    return TABLE_SHARD, msgspec.msgpack.encode(members)
+def sections_of(members: Sequence[Member], format_level: int) -> list[tuple[int, bytes]]:
+    """Return the sections of the batch that names the next members and their format level."""
+    found = [(TABLE_SHARD, msgspec.msgpack.encode(members))]
+    if format_level > INITIAL_LEVEL:
+        found.append((LEVEL_SHARD, msgspec.msgpack.encode(format_level)))
+    return found
 
 
 _decode = msgspec.msgpack.Decoder(tuple[Member, ...]).decode
@@ -84,6 +94,9 @@ _decode = msgspec.msgpack.Decoder(tuple[Member, ...]).decode
 def table_after(batch: Batch) -> Table:
     """Return the table that a batch brings when it is decided."""
     assert batch.kind == BatchKind.EPOCH
-    ((_, content),) = sections(batch)
+    found = dict(sections(batch))
+    level = INITIAL_LEVEL
+    if LEVEL_SHARD in found:
+        level = msgspec.msgpack.decode(found[LEVEL_SHARD], type=int)
     identity = BatchId(OpNumber(batch.op), BatchHash(batch.hash))
-    return Table(batch.epoch + 1, _decode(content), identity)
+    return Table(batch.epoch + 1, _decode(found[TABLE_SHARD]), identity, format_level=level)

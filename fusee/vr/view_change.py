@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import View
-from fusee.vr import clocks, installing, remembering, staging
+from fusee.vr import backoff, clocks, installing, remembering, staging
 from fusee.vr.choice import Chosen, Undecided, choose, opinion_of
 from fusee.vr.deciding import set_commit
 from fusee.vr.messages import NOTHING, DoViewChange
@@ -37,11 +37,13 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
         state.views_failed = 0
         ready.has_new_role = True
         remembering.gather(state)
+        if state.is_primary and backoff.on_deposed(state, now_ns):
+            remembering.remind(state, state.others, ready)
     state.acked = ()
     state.view = View(view)
     state.status = ReplicaStatus.VIEW_CHANGE
     state.view_since_ns = now_ns
-    state.is_abdicated = False
+    state.is_abdicated = state.has_lost_right = False
     state.reads.clear()
     state.leaving.clear()
     state.suspect_until_ns = 0

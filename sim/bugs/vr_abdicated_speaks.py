@@ -1,7 +1,7 @@
 DESCRIPTION = "A primary without a quorum goes on sending heartbeats (SD-1)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = """\
-    if now_ns <= since_ns + state.quorum_ns:
+    if now_ns <= since_ns + abdicate_ns:
         # SD-1"""
 INSTEAD = """\
     if True:

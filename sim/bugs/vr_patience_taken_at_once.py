@@ -1,6 +1,6 @@
 DESCRIPTION = "A primary acts longer without its quorum before all others wait longer (N-13)."
 MODULE = "fusee.vr.patience"
-FRAGMENT = "    if quorum_ns < state.quorum_ns or now_ns >= state.patient_ns:\n"
-INSTEAD = "    if quorum_ns != state.quorum_ns:\n"
+FRAGMENT = "    adopt(state, min(wanted_ns, LAG_SILENCE_NS_MAX))\n"
+INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"
 LEVEL = "protocol"
 SCENARIO = "who_acts_stops_before_others_lead"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A new primary takes the patience of the last one for known to all (N-13)."
 MODULE = "fusee.vr.installing"
-FRAGMENT = "    patience.begin(state, now_ns)\n"
-INSTEAD = "    state.lags_ns.clear()\n"
+FRAGMENT = "    state.barrier_op = state.head_op\n"
+INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"
 LEVEL = "protocol"
 SCENARIO = "patience_is_not_inherited"

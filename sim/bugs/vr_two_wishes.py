@@ -1,6 +1,6 @@
 DESCRIPTION = "A second wish for members takes the place of the first (M-11)."
 MODULE = "fusee.vr.learning"
-FRAGMENT = "        return state.wish.members == members\n"
+FRAGMENT = "        return state.wish.members == members and state.wish.format_level == level\n"
 INSTEAD = """\
         state.wish.members = members
         return True

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.vr.patience import SILENCE_NS_MAX, adopt, judge
+from fusee.vr.patience import LAG_SILENCE_NS_MAX, abdication_ns, adopt, judge
 from fusee.vr.state import MS, Limits, ReplicaState
 from sim.protocol.disk import MemberDisk
 
@@ -17,33 +17,27 @@ def test_the_slowest_loop_of_the_group_decides():
     primary, backup = member(0), member(1)
     least_ns = primary.timing.silence_ns
     primary.lags_ns = {1: 30 * MS, 2: 1 * MS}
-    judge(primary, 0)
+    judge(primary)
     adopt(backup, primary.silence_ns)
 
     assert backup.silence_ns == primary.silence_ns == 300 * MS > least_ns
 
 
-def test_the_primary_trusts_in_a_longer_silence_only_when_all_must_know_it():
+def test_lag_lengthens_abdication_but_not_the_right_to_act():
     primary = member(0)
-    before_ns = primary.quorum_ns
+    right_ns = primary.quorum_ns
     primary.lags_ns = {1: 30 * MS}
-    judge(primary, 0)
-    assert primary.quorum_ns == before_ns
-    judge(primary, SILENCE_NS_MAX - 1)
-    assert primary.quorum_ns == before_ns
-    judge(primary, SILENCE_NS_MAX)
-    assert before_ns < primary.quorum_ns < primary.silence_ns
 
-    primary.lags_ns = {1: 0}
-    judge(primary, SILENCE_NS_MAX + 1)
-    assert primary.quorum_ns == before_ns
+    judge(primary)
+
+    assert primary.quorum_ns == right_ns < abdication_ns(primary) < primary.silence_ns
 
 
 def test_no_lag_makes_a_group_wait_for_ever_or_not_at_all():
     primary, backup = member(0), member(1)
     primary.lags_ns = {1: 60_000 * MS}
-    judge(primary, 0)
-    assert primary.silence_ns == SILENCE_NS_MAX
+    judge(primary)
+    assert primary.silence_ns == LAG_SILENCE_NS_MAX
     adopt(backup, 0)
     assert backup.silence_ns == backup.timing.silence_ns
 
@@ -51,6 +45,6 @@ def test_no_lag_makes_a_group_wait_for_ever_or_not_at_all():
 def test_nothing_is_decided_before_a_quorum_has_spoken():
     primary = member(0)
     primary.silence_ns = 700 * MS
-    judge(primary, 0)
+    judge(primary)
 
     assert primary.silence_ns == 700 * MS

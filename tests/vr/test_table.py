@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from fusee.base.ids import OpNumber
 from fusee.log.batch import BatchKind, build_batch, decode_batch
 from fusee.log.superblock import BatchId, Member
-from fusee.vr.table import GUESTS_FROM, Table, section_of, table_after
+from fusee.vr.table import GUESTS_FROM, Table, sections_of, table_after
 
 OLD = tuple(Member(i, f"r{i}", f"r{i}:7001", bytes([i]) * 16) for i in range(3))
 NEW = replace(OLD[1], incarnation=b"another disk....")
 
 
-def test_the_last_batch_of_an_epoch_holds_the_next_table():
+@pytest.mark.parametrize("level", [1, 2])
+def test_the_last_batch_of_an_epoch_holds_the_next_table(level):
     members = (OLD[0], NEW, OLD[2])
-    batch = build_batch(
-        bytes(16), 3, 9, OpNumber(5), bytes(16), 4, 1, [section_of(members)], BatchKind.EPOCH
-    )
+    sections = sections_of(members, level)
+    batch = build_batch(bytes(16), 3, 9, OpNumber(5), bytes(16), 4, 1, sections, BatchKind.EPOCH)
 
     table = table_after(decode_batch(batch.data))
 
-    assert table == Table(4, members, BatchId(5, batch.hash))
+    assert table == Table(4, members, BatchId(5, batch.hash), format_level=level)
+    assert len(sections) == level, "the first release reads a batch with exactly one section"
 
 
 def test_who_takes_over_a_slot_is_somebody_else():

@@ -1,0 +1,69 @@
+"""What each member announces when it connects: its format level and its silence timeout.
+
+Both travel in `Introduction`. A primary counts no acknowledgement from a new connection until
+that message has arrived (RM-2), so it knows the current settings of every member that it relies on.
+The first release announces nothing. It reads level 1 and waits 150 ms.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.limits import SILENCE_NS_MIN
+
+if TYPE_CHECKING:
+    from fusee.vr.messages import Introduction
+    from fusee.vr.state import ReplicaState
+
+
+class Announcement(msgspec.Struct, frozen=True):
+    """What one process of a member has announced. The defaults are those of the first release."""
+
+    readable_level: int = INITIAL_LEVEL
+    silence_ns: int = SILENCE_NS_MIN
+    """The configured silence timeout, without any back-off."""
+
+
+def on_introduction(state: ReplicaState, message: Introduction) -> None:
+    """Record a member's announcement. It replaces that of the member's earlier process."""
+    silence_ns = message.silence_ns or SILENCE_NS_MIN
+    state.announced[message.own.incarnation] = Announcement(message.readable_level, silence_ns)
+    limit_right_to_act(state)
+
+
+def limit_right_to_act(state: ReplicaState) -> None:
+    """Keep the right to act within two thirds of the shortest configured timeout (N-15).
+
+    A member that has not connected yet may run the first release for as long as the group is at
+    level 1. At a later level it is left out: the right rests on answers to heartbeats, and a
+    member announces its timeout before its first answer counts.
+    """
+    right_ns = state.timing.quorum_ns
+    unknown = Announcement() if state.table.format_level == INITIAL_LEVEL else None
+    for row in state.table.members:
+        announced = state.announced.get(row.incarnation, unknown)
+        if announced is not None and row.incarnation != state.incarnation:
+            right_ns = min(right_ns, 2 * announced.silence_ns // 3)
+    state.quorum_ns = right_ns
+
+
+def slots_unready_for(state: ReplicaState, level: int) -> list[int]:
+    """Return the members that are not known to read a format level at this moment (K-4).
+
+    An announcement counts only while its connection lasts: a member that has gone may come back
+    with an older release.
+    """
+    return [row.slot for row in state.table.members if readable_level(state, row.slot) < level]
+
+
+def readable_level(state: ReplicaState, slot: int) -> int:
+    """Return the level that a member reads, or 0 if it is not connected and introduced."""
+    if slot == state.slot:
+        return state.readable_level
+    announced = state.announced.get(state.table.members[slot].incarnation)
+    if announced is None or slot not in state.connected or slot in state.strangers:
+        return 0
+    return announced.readable_level
