@@ -15,6 +15,7 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
+import sys
 import types
 import typing
 from collections import abc
@@ -305,9 +306,22 @@ def _as_call(placed: Iterable[tuple[_Param, Any]]) -> tuple[tuple[Any, ...], dic
 # ---------------------------------------------------------------- annotations
 
 
+def signature_of(fn: Callable[..., Any]) -> inspect.Signature:
+    """Return `inspect.signature(fn)`, leaving annotations with undefined names unresolved.
+
+    From Python 3.14 on, annotations are evaluated when they are first read (PEP 649). They may
+    name a class that is defined further down, or one that is imported only for type checkers.
+    """
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(fn, annotation_format=Format.FORWARDREF)
+    return inspect.signature(fn)
+
+
 def _signature_of(fn: Any, skip_first: bool) -> inspect.Signature:
     try:
-        signature = inspect.signature(fn)
+        signature = signature_of(fn)
     except ValueError:  # some builtins do not tell
         signature = inspect.signature(lambda *args, **kwargs: None)
     parameters = list(signature.parameters.values())
@@ -355,7 +369,9 @@ class _Resolver:
                 "it"
             ]
         except Exception as exc:
+            written = getattr(annotation, "__forward_arg__", annotation)
             raise EncodeError(
-                f"{self._where}: the annotation {annotation!r} of {what} cannot be resolved: "
-                f"{exc}; import the name at run time, not only for type checkers"
+                f"{self._where}: the annotation {written!r} of {what} cannot be resolved: "
+                f"{exc}; define the name above the function, or import the name at run time, "
+                "not only for type checkers"
             ) from exc

@@ -16,6 +16,7 @@ import os
 from typing import TYPE_CHECKING, Any, ParamSpec
 
 from fusee.base.exceptions import add_note
+from fusee.record.signature import signature_of
 from fusee.testing import chosen
 from fusee.testing.seeds import number
 
@@ -37,7 +38,7 @@ def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., No
         raise ValueError(f"across_seeds({seeds!r}): a whole number of at least 1")
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
-        signature = inspect.signature(test)
+        signature = signature_of(test)
         if inspect.iscoroutinefunction(test):
             raise TypeError(
                 f"{test.__name__} is async; across_seeds takes a plain function that calls "

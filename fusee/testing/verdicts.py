@@ -7,10 +7,10 @@ nobody awaits keeps its error to itself. Neither may let a test pass.
 from __future__ import annotations
 
 import asyncio
-import inspect
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from fusee.base.exceptions import add_note
+from fusee.record.signature import signature_of
 from fusee.testing.device import PowerLost
 from fusee.testing.outcome import Stuck
 
@@ -34,7 +34,7 @@ def is_verdict(error: BaseException) -> bool:
 def takes(function: Callable[..., Any], given: Call) -> bool:
     """Whether a function can be called with these arguments, as far as it says."""
     try:
-        inspect.signature(function).bind(*given[0], **given[1])
+        signature_of(function).bind(*given[0], **given[1])
     except TypeError:
         return False
     except ValueError:
