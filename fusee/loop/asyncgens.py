@@ -30,6 +30,7 @@ from gc import get_referents
 from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 
+from fusee.loop.loose import check_loose, first_iteration, loose_iteration
 from fusee.loop.tasks import WorkflowTask
 
 if TYPE_CHECKING:
@@ -122,42 +123,6 @@ def _refs_if_dropped() -> int:
     return counts[0]
 
 
-def _place_of(agen: Any) -> tuple[int, bytes]:
-    """Return what tells where an async generator is that is first iterated over.
-
-    That is how many refer to it, and the last two instructions of whoever iterates: a comprehension
-    has others than `async for`, and keeps it in a variable on Python 3.11.
-    """
-    frame = sys._getframe(2)
-    return getrefcount(agen), frame.f_code.co_code[frame.f_lasti - 2 : frame.f_lasti + 1 : 2]
-
-
-@cache
-def _place_if_loose() -> tuple[int, bytes]:
-    """Return what `_place_of` says, in the hook, of one that only an `async for` refers to."""
-    places: list[tuple[int, bytes]] = []
-
-    async def generator() -> AsyncIterator[None]:
-        yield
-
-    async def loop() -> None:
-        async for _ in generator():
-            break
-
-    def first_iterated(agen: Any) -> None:
-        places.append(_place_of(agen))
-
-    before = sys.get_asyncgen_hooks()
-    sys.set_asyncgen_hooks(firstiter=first_iterated, finalizer=lambda agen: None)
-    try:
-        loop().send(None)
-    except StopIteration:
-        pass
-    finally:
-        sys.set_asyncgen_hooks(firstiter=before.firstiter, finalizer=before.finalizer)
-    return places[0]
-
-
 def _used_by(code: Iterable[Any]) -> dict[int, Any]:
     """Return what suspended code waits for or iterates over, by id: its frames refer to it."""
     todo = list(code)
@@ -182,6 +147,7 @@ class AsyncgenHooks:
     __slots__ = ("_ours", "_previous")
 
     def __init__(self) -> None:
+        check_loose()
         self._previous: sys._asyncgen_hooks | None = None
         self._ours = self._first_iterated
 
@@ -209,7 +175,7 @@ class AsyncgenHooks:
         loop: Any = _get_running_loop()
         gens = getattr(loop, "run_asyncgens", None)
         if gens is not None:
-            is_loose = _place_of(agen) == _place_if_loose()
+            is_loose = first_iteration(agen) == loose_iteration()
             # Tasks of other kinds are not known to the run, which could not close what they leave.
             gens.add(agen, is_loose=is_loose and type(current_task()) is WorkflowTask)
         elif self._previous is not None and self._previous.firstiter is not None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from fusee.loop import loose
 from fusee.loop.asyncgens import AsyncgenHooks
 from tests.support.loop_host import Run, finish
 
@@ -149,6 +150,31 @@ def test_a_comprehension_leaves_its_generator_to_the_end_on_every_python() -> No
 
     ends_with(workflow())
     assert seen == ["slept", "inner closed on LoudLoop"]
+
+
+def test_the_inner_loop_of_a_comprehension_closes_its_generator_at_once_on_every_python() -> None:
+    seen: list[str] = []
+
+    async def workflow() -> None:
+        with suppress(ZeroDivisionError):
+            _ = [1 // number for name in ["inner"] async for number in numbers(seen, name)]
+        await asyncio.sleep(1)
+        seen.append("slept")
+
+    ends_with(workflow())
+    assert seen == ["inner closed on LoudLoop", "slept"]
+
+
+def test_a_python_that_would_close_a_generator_at_another_point_is_refused(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    check = loose.check_loose.__wrapped__
+    check()
+
+    monkeypatch.setitem(loose._FORMS, loose._comprehension, True)
+
+    with pytest.raises(RuntimeError, match="would replay async generators differently"):
+        check()
 
 
 def test_a_generator_ends_in_the_context_in_which_it_began() -> None:

@@ -1,0 +1,120 @@
+"""Tell whether an async generator is *loose*: only the stack of an `async for` refers to it.
+
+A run closes a loose generator as soon as its loop is left, and any other when the run ends
+(fusee.loop.asyncgens). The choice moves the generator's `finally` within the journal, so it must
+be the same on every Python and in every release.
+
+The choice depends on how the code is written. `async for x in pages()` and
+`[x async for x in pages()]` make the same calls and hold the same references, and source text is
+not always there, so only the caller's instructions can tell them apart. Instructions change between
+versions of Python. `check_loose` therefore tries each form when an engine opens, and refuses an
+interpreter that would replay one of them differently.
+"""
+
+from __future__ import annotations
+
+import sys
+from contextlib import suppress
+from functools import cache
+from opcode import opmap
+from sys import getrefcount
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable, Coroutine
+
+    Form = Callable[[], Coroutine[Any, Any, object]]
+
+_LOOP_START = bytes([opmap["GET_AITER"], opmap["GET_ANEXT"]])
+_SWAP = opmap["SWAP"]
+
+
+def first_iteration(agen: object) -> tuple[int, bool]:
+    """Return a generator's reference count, and whether its caller has just begun a loop over it.
+
+    Call it directly from the `firstiter` hook, and compare the result with `loose_iteration()`.
+    """
+    frame = sys._getframe(2)
+    opcodes = frame.f_code.co_code[frame.f_lasti - 4 : frame.f_lasti + 1 : 2]
+    # The first `for` of a comprehension does not count: Python 3.11 keeps its iterator in a
+    # variable. It begins as a statement does only from 3.15 on, where a SWAP precedes it.
+    return getrefcount(agen), opcodes[1:] == _LOOP_START and opcodes[0] != _SWAP
+
+
+@cache
+def loose_iteration() -> tuple[int, bool]:
+    """Return what `first_iteration` says of a loose generator."""
+    references, _ = _observe(_statement)
+    return references, True
+
+
+@cache
+def check_loose() -> None:
+    """Raise RuntimeError if this Python would close a generator at another point than others do."""
+    for form, is_loose in _FORMS.items():
+        if (_observe(form) == loose_iteration()) != is_loose:
+            raise RuntimeError(
+                f"this Python would replay async generators differently ({form.__name__});"
+                " Fusee runs on CPython 3.11 to 3.15"
+            )
+
+
+def _observe(form: Form) -> tuple[int, bool]:
+    """Run a form, and return what `first_iteration` says of its `_empty()` generator."""
+    seen: list[tuple[int, bool]] = []
+
+    def first_iterated(agen: Any) -> None:
+        seen.append(first_iteration(agen))
+
+    before = sys.get_asyncgen_hooks()
+    sys.set_asyncgen_hooks(firstiter=first_iterated, finalizer=None)
+    try:
+        with suppress(StopIteration):
+            form().send(None)
+    finally:
+        sys.set_asyncgen_hooks(firstiter=before.firstiter, finalizer=before.finalizer)
+    return seen[-1]
+
+
+async def _empty() -> AsyncIterator[None]:
+    for _ in ():
+        yield
+
+
+async def _statement() -> None:
+    async for _ in _empty():
+        pass
+
+
+async def _statement_over_variable() -> None:
+    generator = _empty()
+    async for _ in generator:
+        pass
+
+
+async def _comprehension() -> object:
+    return [item async for item in _empty()]
+
+
+async def _inner_for_of_comprehension() -> object:
+    return [item for _ in range(1) async for item in _empty()]
+
+
+async def _generator_expression() -> object:
+    return await anext((item async for item in _empty()), None)
+
+
+async def _method_call() -> None:
+    with suppress(StopAsyncIteration):
+        await _empty().__anext__()
+
+
+_FORMS: dict[Form, bool] = {
+    _statement: True,
+    _statement_over_variable: False,
+    _comprehension: False,
+    _inner_for_of_comprehension: True,
+    _generator_expression: False,
+    _method_call: False,
+}
+"""The ways to begin iterating over a generator, and whether each makes it loose."""
