@@ -23,6 +23,7 @@ from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.exits import came_by_signal
+from fusee.loop.running import RunningLoop
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask, set_exception
 
 if TYPE_CHECKING:
@@ -110,9 +111,7 @@ def _evict_leaves(pending: Iterable[WorkflowTask[Any]]) -> None:
 def _run(loop: WorkflowLoop, limit: int) -> bool:
     """Run at most `limit` callbacks, dropping their errors; tell whether none is left."""
     ready = loop.ready
-    host = asyncio._get_running_loop()
-    asyncio._set_running_loop(loop)
-    try:
+    with RunningLoop(loop):
         for _ in range(limit):
             if not ready:
                 return True
@@ -128,8 +127,6 @@ def _run(loop: WorkflowLoop, limit: int) -> bool:
             except BaseException as error:  # The run is mute, but not the process (T-10).
                 if isinstance(error, SystemExit) and came_by_signal(error):
                     raise
-    finally:
-        asyncio._set_running_loop(host)
     return not ready
 
 

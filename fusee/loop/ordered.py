@@ -10,7 +10,7 @@ run's, and is the builtin for everyone else.
     asyncio.taskgroups  TaskGroup                     set(); siblings are aborted in its order
 
 Nothing else in asyncio's tasks, taskgroups, timeouts, queues and locks iterates over a set
-(3.11-3.13); `all_tasks` does, and its order is not promised.
+(3.11-3.15); `all_tasks` does, and its order is not promised.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ def check_ordered_set() -> None:
         if not main.done() or seen != sorted(seen) or len(seen) != _PROBES:
             raise RuntimeError(
                 f"asyncio on this Python has no fixed order ({probe.__name__}); Fusee runs on"
-                " CPython 3.11, 3.12 and 3.13"
+                " CPython 3.11 to 3.15"
             )
         main.result()
         loop.close()

@@ -9,8 +9,7 @@ Everything that could differ between the first execution and a replay is taken a
 turn's, timers are operations of the run, hashes and task names count creations, and whatever
 reaches outside raises IllegalInWorkflow (fusee.loop.illegal).
 
-Turns are the engine's hot path. The host's task stays current on the host's loop meanwhile, since
-asyncio keeps one current task per loop.
+Turns are the engine's hot path. So `turn` does the work of `fusee.loop.running.RunningLoop` inline.
 """
 
 from __future__ import annotations
@@ -27,6 +26,7 @@ from fusee.loop.asyncgens import CLOSING, AsyncGens
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
+from fusee.loop.running import TASK_IS_PER_THREAD, swap_current_task
 from fusee.loop.tasks import Parked, WorkflowFuture, WorkflowTask
 from fusee.loop.timer_names import timer_name
 from fusee.record.recorded import repr_of
@@ -93,6 +93,7 @@ class WorkflowLoop(IllegalCalls):
         """
         ready = self.ready
         _set_running_loop(self)
+        host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
         self.turning_in = get_ident()
         try:
             while ready or (self._loose and self._closes_dropped()):
@@ -115,6 +116,8 @@ class WorkflowLoop(IllegalCalls):
                     self._callback_failed(callback, error)
         finally:
             self.turning_in = 0
+            if host_task is not None:
+                swap_current_task(self, host_task)
 
     def is_running(self) -> bool:
         """Tell whether code of this run is being executed right now."""

@@ -9,12 +9,12 @@ replays it from its journal, which knows nothing of the query.
 from __future__ import annotations
 
 import inspect
-from asyncio import _get_running_loop, _set_running_loop
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
 from fusee.base.exits import pass_on_exit
+from fusee.loop.running import RunningLoop
 from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
@@ -80,14 +80,13 @@ class Queries:
 
     def _ask(self, handler: Callable[..., Any], args: tuple[Any, ...]) -> Any:
         """Call a handler as code of this run."""
-        host, loop = _get_running_loop(), self._loop
+        loop = self._loop
         created = loop.created
         self.answering = True
-        _set_running_loop(loop)
         try:
-            return self._variables.copy().run(handler, *args)
+            with RunningLoop(loop):
+                return self._variables.copy().run(handler, *args)
         finally:
-            _set_running_loop(host)
             self.answering = False
             # Futures are numbered, and by their numbers go the orders of sets.
             if loop.ready or loop.created != created:

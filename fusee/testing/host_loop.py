@@ -18,6 +18,7 @@ from types import FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from fusee.loop.gather import install_gather
+from fusee.loop.running import RunningLoop
 from fusee.loop.tasks import WorkflowTask
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.testing.guard import not_simulated
@@ -191,9 +192,7 @@ class HostLoop(WorkflowLoop):
         """
         self.halt()
         self._closed = True
-        outer = _get_running_loop()
-        _set_running_loop(self)
-        try:
+        with RunningLoop(self):
             for task in sorted(asyncio.all_tasks(self), key=_when_made):
                 # The process is gone; its coroutines must not say that they were forgotten.
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # asyncio's own
@@ -204,8 +203,6 @@ class HostLoop(WorkflowLoop):
                     with suppress(BaseException):
                         closing.send(None)
                     _close(closing)
-        finally:
-            _set_running_loop(outer)
         self.ready = self._soon = deque(maxlen=0)
 
 

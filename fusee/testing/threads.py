@@ -7,8 +7,9 @@ to the loop, and no order that only the interpreter knows.
 
 from __future__ import annotations
 
-from asyncio import _get_running_loop, _set_running_loop
 from typing import TYPE_CHECKING, Any
+
+from fusee.loop.running import RunningLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,12 +22,8 @@ if TYPE_CHECKING:
 
 def off_loop(function: Callable[[], Any]) -> Any:
     """Call a function as a thread does: no event loop is running there."""
-    loop = _get_running_loop()
-    _set_running_loop(None)
-    try:
+    with RunningLoop(None):
         return function()
-    finally:
-        _set_running_loop(loop)
 
 
 class SimAside:

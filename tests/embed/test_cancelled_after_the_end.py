@@ -6,6 +6,7 @@ import asyncio
 
 from fusee import Context, Signal, StepCancelled, workflow
 from fusee.engine.turns import run_turns
+from fusee.loop.running import RunningLoop
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
 from tests.support.aio import in_loop
 from tests.support.worlds import opened
@@ -49,10 +50,12 @@ async def test_an_outcome_that_is_recorded_and_not_seen_is_the_only_one_of_its_s
         stubborn.may_end.set()  # Closing waits for it, and records what it brought.
     async with opened(gives_up, log=world.log) as again:
         run = again.run_of("w")
-        again.core.reload(run)
-        while run.program is None or run.program.machine.replaying:
-            assert run_turns(again.core, 1) == 1
-        again.core.reload(run)  # Between the turn in which it is cancelled again and its next one.
+        with RunningLoop(None):  # A turn leaves its run's loop running.
+            again.core.reload(run)
+            while run.program is None or run.program.machine.replaying:
+                assert run_turns(again.core, 1) == 1
+            # Between the turn in which it is cancelled again and its next one.
+            again.core.reload(run)
         await again.settle()
         steps = {r.position for r in again.records(Scheduled) if r.op == OpKind.STEP}
         ends = [record for record in again.records(Completed) if record.position in steps]

@@ -181,6 +181,7 @@ def test_finished_tasks_are_let_go() -> None:
     assert len(run.loop.tasks) < 50
 
 
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="asyncio keeps tasks in a list, not a set")
 def test_a_thousand_runs_do_not_slow_each_others_tasks_down() -> None:
     # The first tasks of all runs have equal numbers, and asyncio keeps them in one set.
     runs = [Run(asyncio.sleep(1)) for _ in range(1_000)]
