@@ -143,6 +143,9 @@ CALLS_AWAY_MAX = 1_000
 CALLS_AWAY_BYTES_MAX = 16 * MIB
 ANSWER_PART_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 4 * KIB
 """A larger answer of one replica to another comes in parts, up to `ADMIN_ANSWER_BYTES_MAX`."""
+FORWARDED_OUTCOMES_MAX = 10_000
+"""So many step outcomes of a deposed primary wait for its successor, and so many bytes of them."""
+FORWARDED_BYTES_MAX = 64 * MIB
 VISITS_MAX = 32
 """So many operators' commands are answered at a time."""
 PEER_QUEUE_BYTES_MAX = 16 * MIB

@@ -23,9 +23,13 @@ def check_settings(sync_threads: int, async_steps: int, on_stop: str, wait: str)
     _check_choice("wait", wait, "listening", "ready")
 
 
-def surroundings_of(memory_bytes: int, operations: int, size_bytes: int) -> Surroundings:
-    """Return the real surroundings, with these limits for memory and journals."""
+def surroundings_of(
+    memory_bytes: int, operations: int, size_bytes: int, step_processes: int | None = None
+) -> Surroundings:
+    """Return the real surroundings, with these limits for memory, journals and processes."""
     _check_counts(memory_bytes=memory_bytes)
+    if step_processes is not None:
+        _check_counts(step_processes=step_processes)
     for name, value, least in (
         ("journal_operations", operations, OPERATIONS_MAX_MIN),
         ("journal_bytes", size_bytes, JOURNAL_BYTES_MAX_MIN),
@@ -33,7 +37,9 @@ def surroundings_of(memory_bytes: int, operations: int, size_bytes: int) -> Surr
         if type(value) is not int or value < least:
             raise ValueError(f"{name}={value!r}: a whole number of at least {least:,}")
     limits = JournalLimits(operations, size_bytes)
-    return Surroundings(memory_bytes=memory_bytes, journal_limits=limits)
+    return Surroundings(
+        memory_bytes=memory_bytes, journal_limits=limits, step_processes=step_processes
+    )
 
 
 def health_address_of(health: str | bool) -> tuple[str, int] | None:

@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from fusee.engine.fold import StoreState
     from fusee.engine.recovery import Recovery
     from fusee.engine.table import RunTable
+    from fusee.io.lag_admission import MeasureLag
     from fusee.io.surroundings import Aside
     from fusee.io.tls import Tls
     from fusee.log.device import Device
@@ -106,6 +107,8 @@ class Membership:
     """Says whom operators ask to hand over the lead."""
     is_store_going: Callable[[], bool] = lambda: False
     """Whether the run store is being replaced by another replica's (C-17)."""
+    measure_lag: MeasureLag | None = None
+    """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
 
 
 @dataclass(slots=True)

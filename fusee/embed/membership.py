@@ -147,7 +147,13 @@ def take_seat(
         thread.reports,
         stored,
         membership=Membership(
-            seat, fold, thread.calls, name, thread.handovers.listen, store.is_going
+            seat,
+            fold,
+            thread.calls,
+            name,
+            thread.handovers.listen,
+            store.is_going,
+            thread.lag_probe.measure,
         ),
         seat=seat,
         thread=thread,

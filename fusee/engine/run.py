@@ -194,6 +194,7 @@ class Run:
         "held",
         "in_flight",
         "inbox",
+        "interrupted",
         "last_ticket",
         "ordinal",
         "outbox",
@@ -239,6 +240,8 @@ class Run:
         self.inbox: deque[Arrival | str] = deque()
         self.signals: Signals | None = None
         self.in_flight: dict[int, object] = {}
+        self.interrupted: set[tuple[int, int]] | None = None
+        """Position and number of the attempts that were asked to stop in this reign (LD-6)."""
         self.attempts: dict[int, AttemptFailed] = {}
         self.timers: dict[int, TimerKey] = {}
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []

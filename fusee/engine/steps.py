@@ -59,7 +59,7 @@ def _arm_step(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
         _pass_gate(core, ticket, run, op)
 
 
-def _has_arrived(run: Run, position: int) -> bool:
+def has_arrived(run: Run, position: int) -> bool:
     """Whether an outcome of the operation waits for its turn: then there will be no other."""
     return any(type(item) is Arrival and item.position == position for item in run.inbox)
 
@@ -104,7 +104,7 @@ def cancel(core: Core, run: Run, op: PendingOp) -> None:
     if program.pending.get(op.position) is not op:
         forget_arrived(core, run, op.position)
         return
-    if _has_arrived(run, op.position):
+    if has_arrived(run, op.position):
         return
     # Behind its gate, or between two attempts: its function never runs again.
     run.inbox.append(_cancelled(op))
@@ -138,7 +138,7 @@ def step_done(core: Core, run: Run, token: object, arrival: Arrival) -> None:
         return
     program = run.program
     if program is None or core.draining or program.machine.history is not None:
-        _record_unseen(core, run, arrival)
+        record_unseen(core, run, arrival)
     elif arrival.position in program.pending:
         if len(arrival.payload) >= WEIGHED_BYTES_MIN:
             arrival.weight = len(arrival.payload)
@@ -148,7 +148,7 @@ def step_done(core: Core, run: Run, token: object, arrival: Arrival) -> None:
             core.queue(run)
 
 
-def _record_unseen(core: Core, run: Run, arrival: Arrival) -> None:
+def record_unseen(core: Core, run: Run, arrival: Arrival) -> None:
     """Record an outcome that the code cannot see yet; the function never runs again for it."""
     now_us = core.log.now_us()
     record = Completed(

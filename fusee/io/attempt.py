@@ -11,7 +11,9 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Iterable
 
+    from fusee.engine.program import Arrival
     from fusee.engine.run import Run
+    from fusee.record.kinds import AttemptFailed
     from fusee.sdk.op import StepOp
 
 
@@ -22,10 +24,30 @@ class MayNotAct(BaseException):
     """This node lost the proof of its quorum between choosing a step and calling it."""
 
 
-class Attempt(StepContext):
+class ObservedStep(StepContext):
+    """A step context that remembers whether its function has seen a request to stop.
+
+    A function that has seen one may have returned early, so its value may be partial (LD-6).
+    """
+
+    is_stop_requested = False
+    saw_stop = False
+
+    @property
+    def cancelled(self) -> bool:  # type: ignore[override]
+        """Whether this attempt was asked to stop."""
+        if not self.is_stop_requested:
+            return False
+        self.saw_stop = True
+        return True
+
+
+class Attempt(ObservedStep):
     """One call of a step function; the token by which its result is known."""
 
     cancel_requested = False
+    forward: Callable[[Arrival | AttemptFailed], None] | None = None
+    """Set when the primary is deposed while the function runs: takes its result instead (LD-6)."""
     timer: asyncio.TimerHandle | None = None
     task: asyncio.Task[None] | None = None
 
@@ -45,6 +67,17 @@ class Attempt(StepContext):
     def is_lost(self) -> bool:
         """Whether nobody wants its outcome: it timed out, or its run or the lead is gone."""
         return self.run.in_flight.get(self.op.position) is not self
+
+    def request_stop(self) -> None:
+        """Ask the function to stop: cancel its task, or set the flag that a thread reads."""
+        self.is_stop_requested = True
+        if not self.is_lost:
+            if self.run.interrupted is None:
+                self.run.interrupted = set()
+            self.run.interrupted.add((self.op.position, self.attempt))
+        if self.task is not None:
+            self.saw_stop = True
+            self.task.cancel()
 
     def call(self, function: Callable[..., Any]) -> Any:
         """Call the step's function.

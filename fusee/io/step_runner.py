@@ -5,9 +5,10 @@ An attempt is known by its token (the `Attempt` itself), so a late result of a t
 attempt is dropped. What the host cancels (Ctrl-C, shutdown) is not an outcome: the step
 runs again after a restart (rule DR-3).
 
-At most `async_steps` async functions and `sync_threads` threads run at a time; what is over
-that waits here, each kind first come first served, as does everything while the node may not
-act. What waits has not begun: a cancellation takes it back, and closing begins none of it.
+At most `async_steps` async functions, `sync_threads` threads and `step_processes` worker processes
+run at a time. Further attempts wait here, each kind first come first served. They also wait while
+the node may not act, and sync ones while the node's thread is late (ST-10). What waits has not
+begun: a cancellation takes it back, and closing begins none of it.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from fusee.engine.commitlog import CommitLog, Pressure
 from fusee.engine.program import Arrival
 from fusee.engine.steps import step_done, step_failed, step_lost
 from fusee.io.attempt import Attempt, MayNotAct
+from fusee.io.lag_admission import LagAdmission
 from fusee.io.shell import Shell, enter, leave
 from fusee.io.verdicts import comes_of_the_end, failed_attempt, failure
 from fusee.record.kinds import AttemptFailed, Outcome
@@ -44,6 +46,8 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
     from fusee.engine.run import Run
+    from fusee.io.lag_admission import MeasureLag
+    from fusee.io.step_processes import StepProcesses
     from fusee.io.surroundings import Surroundings, Threads
 
 LOGGER = logger("fusee")
@@ -77,6 +81,14 @@ class StepRunner:
         self._monotonic_ns = surroundings.clock.monotonic_ns
         self._waiting_async: deque[Attempt] = deque()
         self._waiting_sync: deque[Attempt] = deque()
+        self._waiting_process: deque[Attempt] = deque()
+        self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
+        self._in_threads: set[Attempt] = set()
+        self._admission: LagAdmission | None = None
+        self._processes: StepProcesses | None = None
+        """Made for the first step that needs it."""
+        self._processes_max = surroundings.step_processes
+        self._clock = surroundings.clock
         self._attempts: dict[Attempt, None] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
         """A live view of the attempts whose function has started and not ended."""
@@ -89,6 +101,10 @@ class StepRunner:
         """Say whose steps these are."""
         self._core = core
         self._log = core.log
+
+    def admit_by_lag(self, measure: MeasureLag) -> None:
+        """From now on start sync steps only while the node's thread is on time (ST-10)."""
+        self._admission = LagAdmission(measure, self._loop, self._clock, self.start_waiting)
 
     @property
     def running(self) -> list[Attempt]:
@@ -111,34 +127,38 @@ class StepRunner:
                 self._waiting_async.append(token)
             else:
                 self._begin_async(token)
-        elif self._waiting_sync or not self._has_room(is_async=False):
-            self._waiting_sync.append(token)
         else:
-            self._begin_thread(token)
+            waiting = self._queue_of(token)
+            if waiting or not self._admit(token):
+                waiting.append(token)
+            else:
+                self._begin(token)
 
     def cancel(self, token: object) -> None:
         """Ask the function of an attempt to stop; its outcome still comes."""
         assert isinstance(token, Attempt), token
         token.cancel_requested = True
-        token.cancelled = True
-        if token.task is not None:
-            token.task.cancel()
-            return
-        for waiting in (self._waiting_async, self._waiting_sync):
-            if token in waiting:
-                waiting.remove(token)
-                error = StepCancelled(f"step '{token.op.name}' was cancelled before it ran")
-                self._fail(token, error)
+        self._request_stop(token, kills=True)
+        waiting = self._queue_of(token)
+        if token not in self._attempts and token in waiting:
+            waiting.remove(token)
+            self._fail(token, StepCancelled(f"step '{token.op.name}' was cancelled before it ran"))
+
+    def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
+        """Ask a function to stop. With `kills`, a worker process that does not is killed."""
+        attempt.request_stop()
+        if self._processes is not None:
+            self._processes.stop(attempt, kills=kills)
 
     @property
     def has_waiting(self) -> bool:
         """Whether something waits for room or for the right to act."""
-        return bool(self._waiting_async or self._waiting_sync)
+        return any(self._queues)
 
     def start_waiting(self) -> None:
         """Start what waits for room or for the right to act."""
-        for waiting in (self._waiting_async, self._waiting_sync):
-            while waiting and self._may_act() and self._has_room(waiting[0].op.spec.is_async):
+        for waiting in self._queues:
+            while waiting and self._may_act() and self._admit(waiting[0]):
                 self._begin(waiting.popleft())
 
     def stop(self) -> None:
@@ -148,13 +168,16 @@ class StepRunner:
         self.cut_off()
 
     def cut_off(self) -> None:
-        """Cut off every function: async ones are cancelled, sync ones flagged, none recorded."""
-        self._waiting_async.clear()
-        self._waiting_sync.clear()
+        """Ask every function to stop. Only one that ends without having noticed still counts."""
+        for waiting in self._queues:
+            waiting.clear()
         for attempt in list(self._attempts):
-            attempt.cancelled = True
-            if attempt.task is not None:
-                attempt.task.cancel()
+            self._request_stop(attempt, kills=False)
+
+    def close(self) -> None:
+        """Kill the worker processes, after `stop`. Idempotent."""
+        if self._processes is not None:
+            self._processes.close()
 
     async def idle(self, timeout_s: float) -> bool:
         """Wait until no function runs, at most `timeout_s`; return whether none does."""
@@ -170,7 +193,7 @@ class StepRunner:
         self._attempts.pop(attempt, None)
         if attempt.timer is not None:
             attempt.timer.cancel()
-        if self._waiting_async or self._waiting_sync:
+        if self._waiting_async or self._waiting_sync or self._waiting_process:
             self._loop.call_soon(self.start_waiting)
         if self._idle is not None and not self._attempts:
             self._idle.set_result(None)
@@ -178,21 +201,48 @@ class StepRunner:
 
     # ------------------------------------------------------------ starting
 
-    def _has_room(self, is_async: bool) -> bool:
+    def _queue_of(self, attempt: Attempt) -> deque[Attempt]:
+        """Return where an attempt waits. That also tells how its function is run."""
+        spec = attempt.op.spec
+        if spec.is_async:
+            return self._waiting_async
+        if spec.in_process and self._processes_max != 0:
+            return self._waiting_process
+        return self._waiting_sync
+
+    def _admit(self, attempt: Attempt) -> bool:
+        """Return whether an attempt may begin now; if so, the caller must begin it."""
         if self._log.pressure is Pressure.STOP_STEPS or self._core.draining:
             return False
-        if is_async:
+        queue = self._queue_of(attempt)
+        if queue is self._waiting_async:
             return self._async_running < self._async_max
-        return self._threads.unfinished < self._sync_max
+        if queue is self._waiting_process:
+            return self._processes is None or self._processes.has_room
+        if self._threads.unfinished >= self._sync_max:
+            return False
+        if self._admission is None:
+            return True
+        # A thread whose outcome is not wanted may hang for ever; it must not hold up all others.
+        is_alone = all(other.is_lost for other in self._in_threads)
+        return self._admission.admit(attempt.op.spec.name, is_alone=is_alone)
 
     def _may_act(self) -> bool:
         return self._monotonic_ns() < self._log.may_act_until_ns
 
     def _begin(self, attempt: Attempt) -> None:
-        if attempt.op.spec.is_async:
+        queue = self._queue_of(attempt)
+        if queue is self._waiting_async:
             self._begin_async(attempt)
+            return
+        if not attempt.first_us:
+            attempt.first_us = self._log.recent_us
+        self._attempts[attempt] = None
+        on_start = functools.partial(self._begin_timeout, attempt) if attempt.op.timeout_s else None
+        if queue is self._waiting_sync:
+            self._begin_thread(attempt, on_start)
         else:
-            self._begin_thread(attempt)
+            self._begin_process(attempt, on_start)
 
     def _begin_async(self, attempt: Attempt) -> None:
         """Run an async function up to its first wait; often that is its end."""
@@ -239,28 +289,39 @@ class StepRunner:
 
     def _async_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._end_async(attempt)
+        if attempt.saw_stop and self._drop_partial(attempt, error):
+            return
         if error is None:
             self._returned(attempt, value)
         else:
             self._raised(attempt, error)
 
-    def _begin_thread(self, attempt: Attempt) -> None:
-        op = attempt.op
-        if not attempt.first_us:
-            attempt.first_us = self._log.recent_us
-        self._attempts[attempt] = None
-        variables = op.variables.copy()
+    def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
+        self._in_threads.add(attempt)
+        variables = attempt.op.variables.copy()
         variables.run(_set_current, attempt)
         self._threads.submit(
             functools.partial(self._call, attempt),
             variables,
             functools.partial(self._thread_done, attempt),
-            functools.partial(self._begin_timeout, attempt) if op.timeout_s else None,
+            on_start,
         )
+
+    def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
+        if self._processes is None:
+            # Loaded here: most applications never need subprocess and pickle.
+            from fusee.io.step_processes import StepProcesses
+
+            self._processes = StepProcesses(self._loop, self._processes_max, self._may_call)
+        self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
+
+    def _may_call(self, attempt: Attempt) -> bool:
+        """Whether a sync function may be called now; asked in its thread."""
+        return not (self.closing or attempt.is_lost) and self._may_act()
 
     def _call(self, attempt: Attempt) -> Any:
         """Call a sync function; in its thread."""
-        if self.closing or attempt.is_lost or self._monotonic_ns() >= self._log.may_act_until_ns:
+        if not self._may_call(attempt):
             raise MayNotAct
         return attempt.call(self._function_of(attempt.op.spec))
 
@@ -270,8 +331,7 @@ class StepRunner:
             return
         if attempt.attempt == 1:
             attempt.first_us = 0  # It has not started; its time begins when it does.
-        is_async = attempt.op.spec.is_async
-        (self._waiting_async if is_async else self._waiting_sync).appendleft(attempt)
+        self._queue_of(attempt).appendleft(attempt)
 
     def _begin_timeout(self, attempt: Attempt) -> None:
         timeout_s = attempt.op.timeout_s
@@ -284,6 +344,9 @@ class StepRunner:
         self._left(attempt)
 
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+        self._in_threads.discard(attempt)
+        if self._admission is not None:
+            self._admission.ended(attempt.op.spec.name, others_wait=bool(self._waiting_sync))
         if error is None and inspect.isawaitable(value):
             if attempt.is_lost or self.closing:
                 # It timed out, or closing cut it off: the rest of it does not begin.
@@ -297,7 +360,12 @@ class StepRunner:
                 self._await(attempt, value), loop=self._loop, context=attempt.op.variables.copy()
             )
             return
+        self._sync_done(attempt, value, error)
+
+    def _sync_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._left(attempt)
+        if attempt.saw_stop and self._drop_partial(attempt, error):
+            return
         if error is None:
             self._returned(attempt, value)
         else:
@@ -314,6 +382,18 @@ class StepRunner:
             self._async_done(attempt, value, None)
 
     # ------------------------------------------------------------ ending
+
+    def _drop_partial(self, attempt: Attempt, error: BaseException | None) -> bool:
+        """A function has ended after it saw a request to stop. Return whether that is no outcome.
+
+        It is one only if the run's own code asked. After a deposition, a handover or a close the
+        function runs again, so that a partial value never becomes the result (DR-3, LD-6).
+        """
+        attempt.forward = None
+        if attempt.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
+            return False
+        step_lost(attempt.run, attempt, attempt.op.position)
+        return True
 
     def _returned(self, attempt: Attempt, value: Any) -> None:
         op = attempt.op
@@ -334,7 +414,10 @@ class StepRunner:
 
     def _done(self, attempt: Attempt, arrival: Arrival) -> None:
         try:
-            step_done(self._core, attempt.run, attempt, arrival)
+            if attempt.forward is None:
+                step_done(self._core, attempt.run, attempt, arrival)
+            else:
+                attempt.forward(arrival)
         except BaseException as error:
             # Nobody awaits this task: without a word the run would wait for ever.
             self._on_bug(error)
@@ -358,6 +441,7 @@ class StepRunner:
     def _cancelled(self, attempt: Attempt) -> None:
         """A function ended by CancelledError: asked by the code, by the host, or by itself."""
         name = attempt.op.name
+        attempt.forward = None
         if attempt.cancel_requested:
             self._finish(attempt, StepCancelled(f"step '{name}' was cancelled while it ran"))
         elif self.closing or (attempt.task is not None and attempt.task.cancelling() > 0):
@@ -368,6 +452,9 @@ class StepRunner:
 
     def _timed_out(self, attempt: Attempt) -> None:
         """The attempt failed; whatever its function still brings is late."""
+        attempt.forward = None
+        if not attempt.is_lost or attempt.task is None:  # A lost task was cancelled already.
+            self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
         timeout_s = attempt.op.timeout_s
@@ -375,13 +462,11 @@ class StepRunner:
             f"step '{attempt.op.name}' ran longer than its timeout of {timeout_s:g} s"
         )
         self._fail(attempt, error)
-        attempt.cancelled = True
-        if attempt.task is not None:
-            attempt.task.cancel()
 
     def _fail(self, attempt: Attempt, error: BaseException) -> None:
         """An attempt failed: another one, or the step's outcome."""
-        if attempt.cancel_requested:
+        # The successor may not know of a cancellation: its record can be undecided.
+        if attempt.cancel_requested and attempt.forward is None:
             self._finish(attempt, error)
             return
         now_us = self._core.log.now_us()
@@ -390,7 +475,10 @@ class StepRunner:
         )
         if isinstance(follows, AttemptFailed):
             try:
-                step_failed(self._core, attempt.run, attempt, follows)
+                if attempt.forward is None:
+                    step_failed(self._core, attempt.run, attempt, follows)
+                else:
+                    attempt.forward(follows)
             except BaseException as bug:
                 self._on_bug(bug)
                 raise

@@ -134,6 +134,9 @@ class Surroundings:
     random: Random = field(default_factory=Random)
     """Spreads retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
+    step_processes: int | None = None
+    """How many worker processes run steps with `process=True`. None is one for each usable CPU;
+    with 0 these steps run like other sync steps, as the simulator needs it."""
     run_aside: Callable[[Callable[[], None], str], Aside] = thread_aside
     run_apart: Callable[[Callable[[], None], str], Aside] = thread_apart
     """For what may take minutes, and can wait for a thread."""

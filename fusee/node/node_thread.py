@@ -31,6 +31,7 @@ from fusee.node.change_reporter import ChangeReporter
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
 from fusee.node.handover_line import HandoverLine
+from fusee.node.lag_probe import LagProbe
 from fusee.node.member_desk import MemberDesk
 from fusee.node.store_line import StoreLine
 
@@ -136,6 +137,7 @@ class NodeThread:
         self._down = Wakeup(self._wake, self._take)
         self.calls = Lines(me.group_id, wake_engine, self._wake)
         """Carries what the engines of the group say to each other."""
+        self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, surroundings.clock)
         self._units: deque[Unit] = deque()
         self._question = 0
         self._wanted_op: OpNumber | None = None

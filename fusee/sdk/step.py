@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import sys
 from collections.abc import Callable
 from typing import Any, TypeVar, overload
 
@@ -23,6 +24,7 @@ from fusee.sdk.retry import Duration, Retry
 F = TypeVar("F", bound=Callable[..., Any])
 
 _OPTIONS = "__fusee_step__"
+_PROCESS = "__fusee_process__"
 SPEC = "__fusee_spec__"
 
 
@@ -73,6 +75,7 @@ def step(
     retry: Retry | None = None,
     timeout: Duration | None = None,
     read_only: bool | None = None,
+    process: bool = False,
 ) -> Callable[[F], F]: ...
 def step(
     fn: F | None = None,
@@ -82,23 +85,60 @@ def step(
     retry: Retry | None = None,
     timeout: Duration | None = None,
     read_only: bool | None = None,
+    process: bool = False,
 ) -> F | Callable[[F], F]:
     """Fix options of a step at its definition; the function itself is returned unchanged.
 
     name: in the journal, default the function's qualified name. retry: default none.
     timeout: of one attempt, from the function's start, default no limit. read_only: the
     function changes nothing outside the process and may run before earlier records are
-    durable, and again with other inputs after a crash.
+    durable, and again with other inputs after a crash. process: run the function in a worker
+    process, so that its computing does not slow the engine. It must be a plain `def` at the top
+    level of a module; anything else raises `TypeError`.
     """
+    if type(process) is not bool:
+        raise TypeError(
+            f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
+        )
     options = make_options(name, retry, timeout, read_only)
 
     def fix(target: F) -> F:
         if not callable(target):
             raise TypeError(f"@step decorates a function, not {target!r}")
+        if process:
+            _check_importable(target)
         setattr(target, _OPTIONS, options)
+        setattr(target, _PROCESS, process)
         return target
 
     return fix if fn is None else fix(fn)
+
+
+def _check_importable(fn: Callable[..., Any]) -> None:
+    """Raise `TypeError` unless a worker process can find the function by its name and call it."""
+    name = name_of(fn)
+    module = getattr(_innermost(fn), "__module__", None)
+    if _is_async(fn):
+        problem = "is async: make it a plain `def`, or leave out process=True if it only waits"
+    elif "<lambda>" in name:
+        problem = "is a lambda: write it with `def` at the top level of a module"
+    elif "<locals>" in name:
+        problem = (
+            "is defined inside a function: move it to the top level of a module, and pass what it"
+            " needs as arguments"
+        )
+    elif module == "__main__" and not _has_main_file():
+        problem = "is defined in a session that has no file: move it into a module and import it"
+    else:
+        return
+    raise TypeError(
+        f"@step(process=True) cannot run {name} in a worker process, because it {problem}"
+    )
+
+
+def _has_main_file() -> bool:
+    file: str = getattr(sys.modules["__main__"], "__file__", "<none>")
+    return not file.startswith("<")  # Such as "<stdin>".
 
 
 class StepSpec:
@@ -106,6 +146,7 @@ class StepSpec:
 
     __slots__ = (
         "fn",
+        "in_process",
         "is_async",
         "name",
         "read_only",
@@ -119,6 +160,10 @@ class StepSpec:
         self.fn = fn
         self.name = check_name(name_of(fn), what="step name")
         self.is_async = _is_async(fn)
+        self.in_process: bool = getattr(_innermost(fn), _PROCESS, False)
+        """Whether the function runs in a worker process."""
+        if self.in_process:
+            _check_importable(fn)  # A decorator above `@step` may have made it async.
         options: StepOptions = getattr(_innermost(fn), _OPTIONS, NO_OPTIONS)
         if options.name is not None:
             self.name = options.name

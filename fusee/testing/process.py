@@ -180,6 +180,7 @@ class Process:
             entropy=self.random.randbytes,
             random=self.random,
             make_threads=self._make_threads,
+            step_processes=0,
             run_aside=self._run_aside,
             run_apart=self._run_aside,
             give_way=lambda: None,

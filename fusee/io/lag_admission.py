@@ -1,0 +1,94 @@
+"""Start sync steps only as fast as the node's thread stays on time (ST-10).
+
+Sync steps share the interpreter lock with the node's thread. Enough of them that compute keep it
+from sending heartbeats, and the backups then depose the primary. Nothing tells in advance whether
+a function computes or waits, so steps start a few at a time, with a measurement in between:
+
+    start up to BURST steps ──> measure the lag ──┬── on time: start the next ones
+                                                  └── late: start none, and measure again later
+
+A measurement takes well under a millisecond when the steps wait for I/O, so they fill the pool
+almost at once.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+
+    MeasureLag = Callable[[Callable[[int], None]], None]
+
+BURST = 4
+"""How many more steps may start after a measurement that was on time."""
+LAG_NS_MAX = 20_000_000
+"""A longer measurement is late. About five threads that compute are enough to cause one."""
+RETRY_S = 0.05
+"""The pause after a late measurement."""
+
+
+class LagAdmission:
+    """Decides whether one more sync step may start. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        measure: MeasureLag,
+        loop: asyncio.AbstractEventLoop,
+        clock: Clock,
+        on_room: Callable[[], None],
+    ) -> None:
+        """`on_room` is called when a step that was refused should ask again."""
+        self._measure = measure
+        self._loop = loop
+        self._monotonic_ns = clock.monotonic_ns
+        self._on_room = on_room
+        self._credit = BURST
+        self._vacated: Counter[str] = Counter()
+        """By step name, the places left by steps that ended while others waited."""
+        self._is_late = False
+        self._asked_ns: int | None = None
+        """When the measurement under way was asked for."""
+
+    def admit(self, name: str, *, is_alone: bool) -> bool:
+        """Return whether a step may start now, and count it if so.
+
+        A step that `is_alone` always may, so that runs make progress whatever causes the lag.
+        """
+        if is_alone:
+            return True
+        if self._asked_ns is None:
+            self._asked_ns = self._monotonic_ns()
+            # Behind the steps that start in this iteration: the measurement is to feel them.
+            self._loop.call_later(RETRY_S if self._is_late else 0, self._measure, self._measured)
+        if self._is_late or self._monotonic_ns() - self._asked_ns > LAG_NS_MAX:
+            return False
+        if self._vacated[name]:
+            self._vacated[name] -= 1
+        elif self._credit:
+            self._credit -= 1
+        else:
+            return False
+        return True
+
+    def ended(self, name: str, *, others_wait: bool) -> None:
+        """Note the end of a step. A waiting call of the same function may take its place.
+
+        That adds no load, and a stream of short steps need not wait for measurements.
+        """
+        if others_wait:
+            self._vacated[name] += 1
+        else:
+            self._vacated.clear()
+
+    def _measured(self, lag_ns: int) -> None:
+        self._asked_ns = None
+        self._is_late = lag_ns > LAG_NS_MAX
+        self._credit = BURST
+        if self._is_late:
+            self._vacated.clear()
+        self._on_room()
