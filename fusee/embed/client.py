@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded, RunStoreDamaged
@@ -72,14 +73,13 @@ class Client:
     async def _wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
         """Wait for one answer; `begin` is given the function that takes it."""
         future: asyncio.Future[Any] = self._loop.create_future()
-
-        def take(value: Any) -> None:
-            if not future.done():
-                future.set_result(value)
-                self.core.has_answered = True
-
-        self._guarded(begin, take)
+        self._guarded(begin, partial(self._answer, future))
         return await self._heard(future)
+
+    def _answer(self, future: asyncio.Future[Any], value: object) -> None:
+        if not future.done():
+            future.set_result(value)
+            self.core.has_answered = True
 
     async def _heard(self, future: asyncio.Future[T]) -> T:
         self._waiters.add(future)
@@ -98,13 +98,7 @@ class Client:
         if self.core.gate.shut:  # Who is between two waits was not told why (CA-10).
             self._check_usable()
         future: asyncio.Future[bool] = self._loop.create_future()
-
-        def take(has_led: bool) -> None:
-            if not future.done():
-                future.set_result(has_led)
-                self.core.has_answered = True
-
-        self._confirm(take)
+        self._confirm(partial(self._answer, future))
         if not await self._heard(future):
             raise NotPrimary("this replica has lost the lead; the answer is the next primary's")
 
@@ -125,7 +119,9 @@ class Client:
 
     async def committed(self, ticket: Ticket) -> None:
         """Wait until everything up to `ticket` survives."""
-        await self._wait(lambda take: self.core.gate.when(ticket, take, None))
+        future: asyncio.Future[None] = self._loop.create_future()
+        self.core.gate.when(ticket, partial(self._answer, future), None)
+        await self._heard(future)
 
     def lose(self, error: NotPrimary) -> None:
         """The engine leads no more: by and by all waiters hear it, and ask who does."""
@@ -150,7 +146,7 @@ class Client:
     async def _admit(self) -> None:
         """Wait while the log is under pressure. Raises `Overloaded`; nothing is appended then."""
         self._check_usable()
-        if not self._is_under_pressure():
+        if self.core.log.pressure is Pressure.NONE:
             return
         if self.waiting_for_room >= WAITING_CALLS_MAX:
             raise Overloaded(
@@ -169,17 +165,13 @@ class Client:
         finally:
             self.waiting_for_room -= 1
 
-    def _note_size(self, what: str, payload: bytes) -> None:
-        if len(payload) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(what, len(payload)))
-
     def _is_under_pressure(self) -> bool:
         return self.core.log.pressure is not Pressure.NONE
 
-    async def _refusing(self, call: Callable[[], T]) -> T:
+    async def _refusing(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Make a call of the engine; a refusal leaves once what it rests on is committed."""
         try:
-            return self._guarded(call)
+            return self._guarded(call, *args, **kwargs)
         except messages.Refused as refused:
             await self.committed(refused.ticket)
             await self._confirmed()
@@ -201,10 +193,9 @@ class Client:
         With `is_acknowledged` false it returns at once, for callers that wait for more.
         """
         await self._admit()
-        self._note_size(f"the input of {workflow_id!r}", started.input)
-        admitted = await self._refusing(
-            lambda: admission.start(self.core, workflow_id, started, policy)
-        )
+        if len(started.input) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
+        admitted = await self._refusing(admission.start, self.core, workflow_id, started, policy)
         if admitted.input_differs:
             self._warn(f"start of {workflow_id!r}: the run that was found has another input")
         if is_acknowledged:
@@ -228,11 +219,12 @@ class Client:
         `since` is for one that comes again; see `engine.messages`.
         """
         await self._admit()
-        self._note_size(f"signal {name!r} to {workflow_id!r}", payload)
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
         given = self.entropy(16).hex() if signal_id is None else signal_id
         unique = check_id(given, what="signal_id")
         signalled = await self._refusing(
-            lambda: messages.signal(self.core, workflow_id, ordinal, name, unique, payload, since)
+            messages.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
         if signalled.input_differs:
             self._warn(f"signal {unique!r} of {workflow_id!r} came again with another value")
@@ -242,9 +234,7 @@ class Client:
     async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
         """Delete a run that has ended; return once that is durable."""
         await self._admit()
-        deleted, ticket = await self._refusing(
-            lambda: deleting.delete(self.core, workflow_id, ordinal)
-        )
+        deleted, ticket = await self._refusing(deleting.delete, self.core, workflow_id, ordinal)
         await self.committed(ticket)
         if not deleted.was_there:
             await self._confirmed()
@@ -349,7 +339,8 @@ class Client:
         found = await self._find(workflow_id, ordinal, goes_on=True)
         key, ending = f"{workflow_id}/{ordinal or found.ordinal}", self._end_of(found)
         del found  # Who waits must not keep a run in memory (PK-5).
-        return outcome_of(key, await within(ending, timeout, workflow_id), codec)
+        closed = await (ending if timeout is None else within(ending, timeout, workflow_id))
+        return outcome_of(key, closed, codec)
 
     async def ended(self, workflow_id: str, ordinal: int) -> Closed:
         """Wait for a run to end; return the record that says how, once that is durable."""
@@ -364,37 +355,31 @@ class Client:
                 found = await self._closed(workflow_id, ordinal)
             elif isinstance(found, Run):
                 await self.committed(found.last_ticket)
-            ended = self.core.table.follow(workflow_id, ordinal)
-            if ended is None:
-                return self._last_word(found)
-            if ended.ordinal == ordinal:
-                self._unheard.hear(f"{workflow_id}/{ordinal}")
-                return ended.closed()
+            if found.closed_status is not Status.CONTINUED:
+                break
+            following = self.core.table.follow(workflow_id, ordinal)
+            if following is None:  # It was deleted while the waiters were told of this end.
+                raise messages.not_found(self.core.table, workflow_id, ordinal)
             self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
-            found, ended = ended, None
-
-    def _last_word(self, found: Run | Finished) -> Closed:
-        """Return how a run ended that was deleted while its waiters were told of the end."""
-        if found.closed_status is Status.CONTINUED:
-            raise messages.not_found(self.core.table, found.workflow_id, found.ordinal)
+            found, following = following, None
+        if found.closed_status is Status.FAILED:
+            self._unheard.hear(f"{workflow_id}/{ordinal}")
         return found.closed()
 
     async def _closed(self, workflow_id: str, ordinal: int) -> Run:
         """Wait for the end of an open run; return it as it is then."""
         awaited, key = self.core.table.awaited, (workflow_id, ordinal)
-        registered: list[Callable[[Any], None]] = []
-
-        def begin(take: Callable[[Any], None]) -> None:
-            registered.append(take)
-            awaited.setdefault(key, []).append(take)
-
+        future: asyncio.Future[Run] = self._loop.create_future()
+        take = partial(self._answer, future)
+        awaited.setdefault(key, []).append(take)
+        self._waiters.add(future)
         try:
-            ended: Run = await self._wait(begin)
-            return ended
+            return await future
         finally:
-            waiting = awaited.get(key, [])
-            if registered[0] in waiting:
-                waiting.remove(registered[0])
+            self._waiters.discard(future)
+            waiting = awaited.get(key)
+            if waiting is not None and take in waiting:
+                waiting.remove(take)
                 if not waiting:
                     del awaited[key]
 

@@ -51,9 +51,9 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
 
 def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     """Return the value a run ended with, or raise what it ended by."""
+    if closed.status == Status.COMPLETED:
+        return codec.decode(closed.payload)
     match Status(closed.status):
-        case Status.COMPLETED:
-            return codec.decode(closed.payload)
         case Status.FAILED:
             error = decode_failure(closed.payload)
             name = type(error).__name__
@@ -66,7 +66,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
             raise WorkflowCancelled(f"run {key} was cancelled: {closed.reason}")
         case Status.TIMED_OUT:
             raise WorkflowTimedOut(f"run {key} reached its time limit")
-        case Status.CONTINUED | Status.RUNNING:
+        case _:
             raise AssertionError(f"run {key} ended as {closed.status}")
 
 

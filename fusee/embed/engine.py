@@ -316,7 +316,7 @@ class Engine(EngineCalls):
             raise UnknownWorkflow(
                 f"workflow {workflow.name}@{version} is not registered (registered: {known})"
             )
-        if found.is_replaced_by(workflow):
+        if found is not workflow and found.is_replaced_by(workflow):
             raise UnknownWorkflow(
                 f"{workflow.name}@{version} was defined anew since the engine was opened, which"
                 " would run the old code: close the engine, and open it with the new definition"

@@ -100,12 +100,8 @@ class Life:
         self._admin: AdminServer | None = None
         self._closed = False
         self._end: asyncio.Future[None] = loop.create_future()
-        self._is_open = False
-
-    @property
-    def was_opened(self) -> bool:
+        self.was_opened = False
         """Whether opening succeeded; true also after the end."""
-        return self._is_open
 
     async def open(self) -> None:
         """Open: recover the runs, lead a new view, and let open runs go on."""
@@ -133,7 +129,7 @@ class Life:
         except BaseException:
             release()  # Nobody closes what he could not open.
             raise
-        self._is_open = True
+        self.was_opened = True
 
     def _go_on(self) -> None:
         """Let the open runs go on; a member's do when it leads."""
@@ -171,7 +167,7 @@ class Life:
         self.here = self.client = Client(
             self.core,
             loop,
-            self._check_leads,
+            self.check_usable if membership is None else self._check_leads,
             LOGGER.warning,
             assembly.node.stop,
             surroundings.entropy,
@@ -299,7 +295,7 @@ class Life:
         """Raise when the engine cannot take calls: closed, stopped, forked, another loop."""
         if self.stopped is not None:
             raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
-        if self._closed or not self._is_open:
+        if self._closed or not self.was_opened:
             raise EngineStopped("the engine is closed")
         if self.assembly.directory is not None:
             self.assembly.directory.check_owner()
@@ -353,7 +349,7 @@ class Life:
 
     async def close(self, drain_s: float) -> None:
         """Close; see `Engine.close`. Who comes second waits for the first."""
-        if self._closed or not self._is_open:
+        if self._closed or not self.was_opened:
             if self._closed and not self._end.done():
                 await asyncio.wait((self._end,))
             return

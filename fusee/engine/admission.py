@@ -55,6 +55,8 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
     if started.at_us > core.log.recent_us:
         # Written while this replica did not lead, by a clock that did not count.
         started = msgspec.structs.replace(started, at_us=core.log.now_us())
+    if not core.table.last_ordinal(workflow_id):
+        return _begin(core, workflow_id, started)
     known = core.table.of_request(workflow_id, started.request_id)
     if known is not None:
         # The one that the request began, and not one that continues it: handles lead on (CN-4).

@@ -238,10 +238,12 @@ class Core:
         """Forget what only the code of a run needs."""
         for position in list(run.timers):
             self.disarm_timer(run, position)
-        clear_inbox(self, run)
+        if run.inbox:
+            clear_inbox(self, run)
+        if run.outbox:
+            messages.take_back(run)
         run.signals = None
         run.attempts = {}
-        messages.take_back(run)
         run.finishing = False
 
     def reload(self, run: Run) -> None:

@@ -12,9 +12,11 @@ which pieces they are stored.
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import reduce
 from hashlib import blake2b
-from operator import itemgetter
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from itertools import chain, islice
+from operator import attrgetter, itemgetter, or_
+from typing import TYPE_CHECKING, TypeVar
 from zlib import crc32
 
 import msgspec
@@ -27,6 +29,7 @@ from fusee.record.attributes import attributes_text
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    DESCRIBES,
     INHERITED,
     PARKS,
     STARTS,
@@ -77,7 +80,7 @@ class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Its search attributes; the table `attributes` is an index of them."""
 
 
-class Change(NamedTuple):
+class Change(msgspec.Struct, frozen=True, gc=False):
     """What batches did to one run: its row as it is now, and the turns that its journal got."""
 
     row: RunRow
@@ -107,6 +110,8 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
+_marks_of = attrgetter("marks")
+_records_of = attrgetter("records")
 
 
 def digest_of(row: msgspec.Struct) -> int:
@@ -136,14 +141,18 @@ def no_pause() -> None:
 
 
 def paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
-    """Yield items, with a pause now and then.
+    """Iterate over items, with a pause now and then.
 
     A store is written beside a busy loop, and Python lets a thread that only computes go on for
     5 ms while the loop, back from its disk, waits for the GIL.
     """
-    for count, item in enumerate(items, 1):
-        yield item
-        if count % PACED_ROWS == 0:
+    return chain.from_iterable(_pieces(iter(items), pause))
+
+
+def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
+    while piece := list(islice(items, PACED_ROWS)):
+        yield piece
+        if len(piece) == PACED_ROWS:
             pause()
 
 
@@ -271,7 +280,7 @@ def _new_row(
         started_us,
         started.retention_s,
         inherits=int(continues),
-        search=attributes_text(started.attributes),
+        search=attributes_text(started.attributes) if started.attributes else "",
     )
 
 
@@ -279,8 +288,8 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
     """Add groups to the journal of an open run; the last of them says what the run does now."""
     if row.status:
         raise RunStoreDamaged(f"records of run {row.id}/{row.ordinal}, which has ended")
-    journal = b"".join([group.records for group in groups])
-    marks = groups[-1].marks
+    journal = b"".join(map(_records_of, groups))
+    marks, all_marks = groups[-1].marks, reduce(or_, map(_marks_of, groups))
     status = closed_us = due_us = 0
     if marks & (CLOSES | PARKS):
         match decode_records(groups[-1].records)[-1]:
@@ -290,20 +299,17 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
                 due_us = parked.due_us
             case record:
                 raise RunStoreDamaged(f"run {row.id}/{row.ordinal} parks or ends with {record!r}")
-    inherits = row.inherits
-    if inherits and any(group.marks & INHERITED for group in groups):
-        inherits = 0
     grown = msgspec.structs.replace(
         row,
         status=status,
         closed_us=closed_us,
         due_us=due_us,
         awake=int(not marks & (CLOSES | PARKS)),
-        inherits=inherits,
+        inherits=0 if all_marks & INHERITED else row.inherits,
         turns=row.turns + len(groups),
         journal_bytes=row.journal_bytes + len(journal),
         journal_crc=crc32(journal, row.journal_crc),
-        search=described(row.search, groups),
+        search=described(row.search, groups) if all_marks & DESCRIBES else row.search,
     )
     is_described = row.turns > 0 and grown.search != row.search
     return Change(grown, digest_of(grown), row.journal_bytes, journal, is_described)

@@ -99,7 +99,7 @@ class RunTable:
         # Most IDs that memory does not know are new, and then this question is the only one.
         last = self.index.last_ordinal(workflow_id)
         stored = self.index.find(workflow_id) if last else None
-        gone = self.last_gone(workflow_id)
+        gone = self.last_gone(workflow_id) if self._gone else 0
         if stored is None or stored.ordinal <= gone:
             self._absent = workflow_id, max(gone, last)
             return None
@@ -248,7 +248,7 @@ class RunTable:
         """Begin the next run of an ID; the one before it must have closed."""
         before = self.latest(workflow_id)
         if before is None:
-            ordinal = self.last_ordinal(workflow_id) + 1
+            ordinal = self._absent[1] + 1
         else:
             assert not (isinstance(before, Run) and before.is_open), "two open runs of one ID"
             ordinal = before.ordinal + 1
@@ -264,7 +264,7 @@ class RunTable:
 
     def close(self, run: Run, status: Status) -> None:
         """Note that a run has ended; it stays a `Run` until its end is committed."""
-        assert run.is_open
+        assert run.closed_status is None
         run.closed_status = status
         self.open_count -= 1
 

@@ -213,11 +213,11 @@ def _after_turn(core: Core, run: Run, program: Program) -> None:
         core.hold_for(run, machine.mismatch)
         return
     ending = program.ending
-    if ending is not None and run.is_open:
+    if ending is not None and run.closed_status is None:
         if ending.hold:
             core.hold(run, Held(ending.hold, f"run {run.key} is held: the code {ending.text}"))
             return
-        if _may_close(core, run, program):
+        if not program.pending or _may_close(core, run, program):
             close(core, run, program)
             return
     _record_turn(core, run, program)
@@ -322,7 +322,8 @@ def close(core: Core, run: Run, program: Program) -> None:
     assert ending is not None
     records = program.machine.out
     program.machine.out = []
-    _warn_of_abandoned(core, run, program)
+    if program.pending:
+        _warn_of_abandoned(core, run, program)
     marks = program.machine.marks
     if ending.next_start is None:
         records.append(Closed(ending.status, core.log.now_us(), ending.payload))
@@ -350,7 +351,7 @@ def _warn_of_abandoned(core: Core, run: Run, program: Program) -> None:
 
 def closed(core: Core, run: Run) -> None:
     """The last group of a run is appended: free its code, tell who waits once it survives."""
-    assert not run.is_open, "the table knows of the end first"
+    assert run.closed_status is not None, "the table knows of the end first"
     core.unload(run)
     cut_off, run.in_flight = run.in_flight, {}
     for token in cut_off.values():

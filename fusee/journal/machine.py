@@ -113,10 +113,12 @@ class Machine:
         if history is None or (
             self._matches(position, op, name) and position > history.position_last
         ):
-            if not self._has_room(position, len(data)):
+            size_bytes = self.size_bytes + len(data)
+            is_near_a_limit = position >= self._operations_max or size_bytes >= self._bytes_max
+            if is_near_a_limit and not self._has_room(position, len(data)):
                 return None
             self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags))
-            self.size_bytes += len(data)
+            self.size_bytes = size_bytes
         elif self.mismatch is not None:
             return None
         else:

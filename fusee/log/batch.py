@@ -16,8 +16,8 @@ from __future__ import annotations
 
 from enum import IntEnum, StrEnum
 from hashlib import blake2b
-from itertools import pairwise
-from struct import Struct
+from operator import lt
+from struct import Struct, unpack_from
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -174,11 +174,13 @@ def build_batch(
 
 
 def _join_sections(sections: Sequence[tuple[int, bytes]]) -> bytes:
+    """Return the section table and the sections behind it."""
     assert len(sections) <= SECTIONS_MAX
-    shards = [shard for shard, _ in sections]
-    assert all(a < b for a, b in pairwise(shards)), "shards not ascending"
-    table = [_TABLE_ROW.pack(shard, len(content)) for shard, content in sections]
-    return b"".join([*table, *(content for _, content in sections)])
+    if not sections:
+        return b""
+    shards, contents = zip(*sections, strict=True)
+    assert all(map(lt, shards, shards[1:])), "shards not ascending"
+    return b"".join((*map(_pack_row, shards, map(len, contents)), *contents))
 
 
 def decode_header(data: bytes | memoryview) -> BatchHeader:
@@ -261,9 +263,9 @@ def sections(batch: Batch) -> list[tuple[int, memoryview]]:
     return found
 
 
-def joined_sections(batch: Batch) -> tuple[list[int], memoryview]:
+def joined_sections(batch: Batch) -> tuple[tuple[int, ...], memoryview]:
     """Return the shards of a batch, ascending, and their sections, one behind the other."""
     data = memoryview(batch.data)
     section_count = _HEADER.unpack_from(data)[13]
-    end = HEADER_SIZE + section_count * _TABLE_ROW_SIZE
-    return [shard for shard, _ in _TABLE_ROW.iter_unpack(data[HEADER_SIZE:end])], data[end:]
+    table = unpack_from(f"<{2 * section_count}I", data, HEADER_SIZE)
+    return table[::2], data[HEADER_SIZE + section_count * _TABLE_ROW_SIZE :]

@@ -19,7 +19,7 @@ import msgspec
 from fusee.record.kinds import AnyRecord
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
 STARTS = 1
 """Mark: the group begins a run."""
@@ -39,7 +39,6 @@ DELETES = 32
 MARKS_MAX = 2 * DELETES - 1
 """With a mark of a later release a group is foreign: nobody may skip it (K-4)."""
 
-_ARRAY4 = b"\x94"
 SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
 """What precedes the only group of a section."""
 _ARRAY32 = b"\xdd"
@@ -60,17 +59,21 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode_group = msgspec.msgpack.Decoder(Group).decode
 _decode_section = msgspec.msgpack.Decoder(list[Group]).decode
 _decode_sections = msgspec.msgpack.Decoder(list[list[Group]]).decode
-_decode_records = msgspec.msgpack.Decoder(list[AnyRecord]).decode
 _split_journal = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 _decode_journal = msgspec.msgpack.Decoder(list[list[AnyRecord]]).decode
 
 encode_records = _encode
 """Return a list of records as one msgpack array."""
+decode_records: Callable[[bytes | memoryview | msgspec.Raw], list[AnyRecord]]
+decode_records = msgspec.msgpack.Decoder(list[AnyRecord]).decode
+"""Return the records of a group. Raises `msgspec.MsgspecError` on foreign bytes."""
 
 
 def group_head(workflow_id: str, ordinal: int, marks: int = 0) -> bytes:
     """Return the bytes of a group up to its records."""
-    return b"".join((_ARRAY4, _encode(workflow_id), _encode(ordinal), _encode(marks)))
+    return _encode((workflow_id, ordinal, marks, None))[
+        :-1
+    ]  # Nil, one byte, stands for the records.
 
 
 def with_marks(head: bytes, marks: int) -> bytes:
@@ -110,11 +113,6 @@ encode_journal = encode_section
 def join_journal(turn_count: int, turns: bytes) -> bytes:
     """Return what `encode_journal` does, of turns that lie one behind the other already."""
     return b"".join((_ARRAY32, turn_count.to_bytes(4, "big"), turns))
-
-
-def decode_records(data: bytes | memoryview) -> list[AnyRecord]:
-    """Return the records of a group. Raises `msgspec.MsgspecError` on foreign bytes."""
-    return _decode_records(data)
 
 
 def decode_group(data: bytes | memoryview) -> Group:

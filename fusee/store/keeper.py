@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.errors import AcknowledgedDataLost, EngineStopped, RunStoreDamaged
@@ -299,7 +300,7 @@ class Keeper:
 
     def _put_back(self, batches: Sequence[Batch]) -> None:
         self._queue.extendleft(reversed(batches))
-        self._queue_bytes += sum(len(batch.data) for batch in batches)
+        self._queue_bytes += _size_bytes(batches)
 
     def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> Aside:
         is_last = self._is_closed
@@ -352,7 +353,7 @@ class Keeper:
             LOGGER.warning("the run store is written again")
             self.failure = None
         state = self.index.state = self._database.state
-        self._applied_bytes += sum(len(batch.data) for batch in done.batches)
+        self._applied_bytes += _size_bytes(done.batches)
         self._lag.applied(state.applied_op, self._fed_op, self._monotonic_ns())
         if done.is_mark:
             self._mark_by_ns = None
@@ -385,3 +386,7 @@ class Keeper:
         waiting, self._waiting = self._waiting, []
         for _, then in waiting:
             then(error)
+
+
+def _size_bytes(batches: Sequence[Batch]) -> int:
+    return sum(map(len, map(attrgetter("data"), batches)))

@@ -190,18 +190,18 @@ def write_runs(
     new, grown, chunks = Packed(_NEW), Packed(_GROWN), Packed(_CHUNKS)
     described: list[Change] = []
     for change in paced(changes, pause):
-        row, digest, start, journal, is_described = change
-        if is_described or (start == 0 and row.search):
+        row, start, journal = change.row, change.start, change.journal
+        if change.is_described or (start == 0 and row.search):
             described.append(change)
         head = journal
         if row.journal_bytes > HEAD_BYTES_MAX:
             chunks.add((row.number, start), (journal,))
             head = b""
-        integers = (row.number, checksum_of(digest), *_grown_of(row))
+        integers = (row.number, checksum_of(change.digest), *_grown_of(row))
         if start:
             grown.add(integers, (head,))
         else:
-            texts = [text.encode() for text in _texts_of(row)]
+            texts = map(str.encode, _texts_of(row))
             new.add((*integers, *_once_of(row)), (*texts, head))
     new.execute(connection, _INSERT)
     grown.execute(connection, _UPDATE)
