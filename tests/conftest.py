@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import gc
+import os
 import signal
 
 import pytest
 from hypothesis import settings
+
+from tests.support.startup import sitecustomize
 
 settings.register_profile("here", deadline=None)
 """No deadline: on a shared machine a test that is slow once is no failure."""
@@ -20,6 +22,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="engines take each run out of memory after each turn, and replay it",
     )
+    parser.addoption(
+        "--loop",
+        choices=["asyncio", "uvloop"],
+        help="use only this event loop, in child processes too; by default applications use "
+        "asyncio's and nodes use uvloop",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -27,9 +35,16 @@ def pytest_configure(config: pytest.Config) -> None:
         # Whoever runs tests in the background ignores Ctrl-C, and each process they start would.
         signal.signal(signal.SIGINT, signal.default_int_handler)
     if config.getoption("evict"):
-        from tests.support.forgetting import ForgettingPolicy
+        from tests.support.forgetting import ForgettingLoop
 
-        asyncio.set_event_loop_policy(ForgettingPolicy())
+        sitecustomize.set_loop_factory(ForgettingLoop)
+    if library := config.getoption("loop"):
+        if config.getoption("evict"):
+            raise pytest.UsageError("--evict has its own event loop; leave out --loop")
+        sitecustomize.use_loop(library)
+        os.environ[sitecustomize.VARIABLE] = library
+        paths = [os.path.dirname(sitecustomize.__file__), os.environ.get("PYTHONPATH")]
+        os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

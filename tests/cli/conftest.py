@@ -2,28 +2,25 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from fusee.cli.main import cli
 from tests.support import dev_shop as shop
+from tests.support.children import ROOT, environment
 from tests.support.owners import live
-
-ROOT = Path(__file__).parents[2]
 
 
 @pytest.fixture
 def fusee():
     """Run a command here, as in a pipe."""
 
-    def run(*arguments, stdin=None, **environment):
+    def run(*arguments, stdin=None, **variables):
         given = [str(argument) for argument in arguments]
-        return CliRunner().invoke(cli, given, input=stdin, env={"FUSEE_DIR": "", **environment})
+        return CliRunner().invoke(cli, given, input=stdin, env={"FUSEE_DIR": "", **variables})
 
     return run
 
@@ -38,7 +35,7 @@ def start_fusee():
         process = subprocess.Popen(
             [sys.executable, "-m", "fusee.cli", *map(str, arguments)],
             cwd=cwd,
-            env={**os.environ, "PYTHONPATH": str(ROOT), "FUSEE_DIR": ""},
+            env=environment(FUSEE_DIR=""),
             **options,
         )
         started.append(process)
@@ -59,7 +56,7 @@ def start_python():
         return subprocess.Popen(
             [sys.executable, "-c", script, *map(str, arguments)],
             cwd=ROOT,
-            env={**os.environ, "PYTHONPATH": str(ROOT)},
+            env=environment(),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

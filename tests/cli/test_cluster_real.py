@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from itertools import count
-from pathlib import Path
 from threading import Event, Thread
 
 import pytest
@@ -19,10 +17,10 @@ from fusee.io.member import open_member
 from fusee.io.methods import candidate_methods
 from fusee.io.submitter import Submitter
 from tests.support import dev_shop as shop
+from tests.support.children import ROOT, environment
 from tests.support.owners import live
 
 pytestmark = pytest.mark.real
-ROOT = Path(__file__).parents[2]
 
 
 class Machines:
@@ -49,7 +47,7 @@ class Machines:
                 str(self.ports[slot]),
             ],
             cwd=ROOT,
-            env={**os.environ, "PYTHONPATH": str(ROOT)},
+            env=environment(),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

@@ -31,6 +31,7 @@ from fusee.io.file_log import FileLog
 from fusee.io.methods import candidate_methods
 from fusee.log import superblock as sb
 from tests.support import dev_shop as shop
+from tests.support.children import environment
 from tests.support.logs import next_batch
 from tests.support.owners import live, strange
 from tests.support.submitters import InlineSubmitter
@@ -360,7 +361,7 @@ def test_a_pipe_reads_long_payloads_whole_and_without_colour(start_fusee, tmp_pa
 def test_a_terminal_that_knows_only_ascii_is_served(shop_dir):
     done = subprocess.run(
         [sys.executable, "-m", "fusee.cli", "runs", "show", "hopeless", "--dir", shop_dir],
-        env={**os.environ, "PYTHONIOENCODING": "ascii", "PYTHONPATH": "."},
+        env=environment(PYTHONIOENCODING="ascii"),
         capture_output=True,
         check=False,
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import subprocess
 import sys
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.support.children import ROOT, environment
 
 VISIT = """
 import asyncio
@@ -39,7 +38,7 @@ def output_of(folder: Path, script: str) -> list[str]:
     done = subprocess.run(
         [sys.executable, script],
         cwd=folder,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env=environment(),
         capture_output=True,
         text=True,
         check=False,

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 import textwrap
-from pathlib import Path
 from queue import Empty, SimpleQueue
 
 import pytest
+
+from tests.support.children import environment
 
 
 class Owner:
@@ -47,7 +47,6 @@ def owner():
 @pytest.fixture
 def start_python():
     """Start a script with our code on its path and both pipes open."""
-    root = str(Path(__file__).parents[2])
 
     def start(script, *arguments):
         return subprocess.Popen(
@@ -56,7 +55,7 @@ def start_python():
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
-            env={**os.environ, "PYTHONPATH": root},
+            env=environment(),
         )
 
     return start

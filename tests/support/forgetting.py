@@ -49,10 +49,3 @@ class ForgettingLoop(LoopAhead):
                     continue
                 core.reload(run)
             seen[run.key] = len(run.groups)
-
-
-class ForgettingPolicy(asyncio.DefaultEventLoopPolicy):
-    """Makes every loop that nobody chose a forgetting one."""
-
-    def new_event_loop(self) -> asyncio.AbstractEventLoop:
-        return ForgettingLoop()
