@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from datetime import timedelta
 from ipaddress import ip_address
 from pathlib import Path
 
 from fusee.base.addresses import join_address, split_address
+from fusee.base.durations import to_us
+from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
 from fusee.base.names import LABEL
 from fusee.io.tls import Tls, TlsFiles
 from fusee.vr.quorum import GROUP_SIZES
+from fusee.vr.state import Timing
 
 
 class Cluster:
@@ -25,6 +29,13 @@ class Cluster:
     plain: True talks without TLS, for networks that are secured otherwise; on loopback that
     needs no word.
 
+    silence_timeout: how long backups wait for a silent primary before they replace it, from 150 ms
+    to one hour. It matters for a host that hangs; a killed process is noticed at once.
+    max_silence_timeout: the limit for back-off. If a primary was replaced because its process
+    paused, the group waits twice that pause for the next few minutes, but no longer than this. The
+    default is 60 s, or `silence_timeout` if that is longer. Equal values turn back-off off.
+    Both are durations: "500ms", a timedelta, or seconds. Give every replica the same values.
+
     A group of one is as durable as its disk, and `fusee cluster grow` makes it three while it runs.
     Once the group is founded its own table of members counts, not these addresses.
     """
@@ -38,6 +49,8 @@ class Cluster:
         certificates: str | os.PathLike[str] | None = None,
         listen: str | None = None,
         plain: bool = False,
+        silence_timeout: str | timedelta | float = "1s",
+        max_silence_timeout: str | timedelta | float | None = None,
     ) -> None:
         """Raises ValueError for what cannot be a group."""
         for label in (name, *replicas):
@@ -58,6 +71,7 @@ class Cluster:
         self.replicas = dict(replicas)
         self.listen = None if listen is None else split_address(listen)
         self.certificates = None if certificates is None else Path(certificates)
+        self.timing = _timing(silence_timeout, max_silence_timeout)
         self._plain = plain
         self.check_secured(replicas)
 
@@ -85,6 +99,30 @@ class Cluster:
             return None
         place = self.certificates
         return Tls(TlsFiles(place / f"{self.me}.pem", place / f"{self.me}.key", place / "ca.pem"))
+
+
+def _timing(silence: str | timedelta | float, limit: str | timedelta | float | None) -> Timing:
+    silence_ns = _timeout_ns("silence_timeout", silence)
+    if limit is None:
+        limit_ns = max(silence_ns, Timing().silence_max_ns)
+    else:
+        limit_ns = _timeout_ns("max_silence_timeout", limit)
+    if limit_ns < silence_ns:
+        raise ValueError(
+            f"max_silence_timeout={limit!r} is shorter than silence_timeout={silence!r}; make them"
+            " equal to turn back-off off"
+        )
+    return Timing(silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns)
+
+
+def _timeout_ns(name: str, value: str | timedelta | float) -> int:
+    try:
+        timeout_ns = 1000 * to_us(value)
+    except (TypeError, ValueError) as error:
+        raise type(error)(f"{name}: {error}") from None
+    if not SILENCE_NS_MIN <= timeout_ns <= SILENCE_NS_MAX:
+        raise ValueError(f'{name}={value!r} is out of range: use from "150ms" to "1h"')
+    return timeout_ns
 
 
 def _is_loopback(host: str) -> bool:

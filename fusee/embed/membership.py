@@ -12,7 +12,7 @@ and the node listens. Whether there is a quorum is the business of the calls tha
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -78,6 +78,7 @@ async def assemble_member(
     OSError where the address cannot be had; nothing is held then.
     """
     opening.cluster = cluster
+    surroundings = replace(surroundings, timing=surroundings.timing or cluster.timing)
     tls = opening.tls = cluster.tls()
     directory = Directory.acquire(path)
     path = directory.path  # The application may go to another working directory.

@@ -44,7 +44,8 @@ class Backoff(msgspec.Struct):
 
 def timeout_ns(state: ReplicaState) -> int:
     """Return the silence timeout that the back-off asks for, or 0 if there is no back-off."""
-    return min(state.backoff.timeout_ns, state.timing.silence_max_ns)
+    limited_ns = min(state.backoff.timeout_ns, state.timing.silence_max_ns)
+    return limited_ns if limited_ns > state.timing.silence_ns else 0
 
 
 def adopt(state: ReplicaState, told_ns: int) -> None:
