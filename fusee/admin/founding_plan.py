@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.asked import Heard
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.log.superblock import Member
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.table import FIRST_EPOCH
@@ -54,6 +55,7 @@ class Plan(msgspec.Struct, frozen=True):
     """By slot."""
     table: tuple[Member, ...] = ()
     """Of a founding that was cut off after some replica had got it: the others get the same."""
+    format_level: int = INITIAL_LEVEL
 
     @property
     def in_order(self) -> list[Place]:
@@ -109,7 +111,20 @@ def plan_founding(
         raise CannotFound("the group is founded, and its members are others: fusee cluster members")
     _check_unfinished(standings)
     places = _places(heard)
-    return Plan(standings[0].cluster, ids.pop() if ids else fresh_id, places, table)
+    group_id = ids.pop() if ids else fresh_id
+    return Plan(standings[0].cluster, group_id, places, table, _format_level(standings))
+
+
+def _format_level(standings: Sequence[Standing]) -> int:
+    """Return the newest level that all replicas read, or that of a founding which was cut off."""
+    oldest = min(standings, key=lambda one: one.readable_level)
+    ahead = max(standings, key=lambda one: one.format_level)
+    if ahead.format_level > oldest.readable_level:
+        raise CannotFound(
+            f"the directory of {ahead.name} is at format level {ahead.format_level}, and"
+            f" {oldest.name} reads only level {oldest.readable_level}: upgrade Fusee on it"
+        )
+    return ahead.format_level if any(one.members for one in standings) else oldest.readable_level
 
 
 def may_finish(slot: int, epoch: int) -> bool:
@@ -133,13 +148,15 @@ async def carry_out(plan: Plan, ask: Ask) -> tuple[Member, ...]:
             raise refused(answer)
         incarnations[place.slot] = answer.incarnation
     table = plan.table_of(incarnations)
-    question = Found(plan.group_id, table)
+    question = Found(plan.group_id, table, format_level=plan.format_level)
     for place in plan.places:
         answer = await ask(place.asked_at, question)
         if not isinstance(answer, Founded):
             raise refused(answer)
         if place.slot == 0:  # The others begin in doubt about what is in its log.
-            question = Found(plan.group_id, table, answer.head, answer.shard_count)
+            question = Found(
+                plan.group_id, table, answer.head, answer.shard_count, plan.format_level
+            )
     return table
 
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.wire.operators import Status
 
 if TYPE_CHECKING:
@@ -156,6 +157,9 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     refused: dict[str, int] = {}
     silence_ms: int | None = None
     quorum_ms: int | None = None
+    backoff_ms: int = 0
+    readable_level: int | None = None
+    """The newest format level that it reads; None unless it has answered as this member."""
     unconnected: tuple[str, ...] = ()
     """Of a backup: the members that do their part, and to which it has no connection."""
 
@@ -240,6 +244,8 @@ class GroupView(msgspec.Struct, frozen=True):
     newcomers: tuple[Newcomer, ...] = ()
     planned: tuple[str, ...] = ()
     """While there is no group: where its replicas are to be, by the application's code."""
+    format_level: int = INITIAL_LEVEL
+    """The format level that the group has committed (K-4)."""
 
     @property
     def is_initialised(self) -> bool:

@@ -48,6 +48,11 @@ def check_new(view: GroupView, new: Standing, slots: range) -> None:
     """Check that a replica may learn, to have one of these slots. Raises `CannotJoin`."""
     if new.cluster != view.cluster:
         raise CannotJoin(f"{new.name} is of cluster {new.cluster}, not of {view.cluster}")
+    if new.readable_level < view.format_level:
+        raise CannotJoin(
+            f"{view.cluster} has committed format level {view.format_level}, and {new.name} reads"
+            f" only level {new.readable_level}: upgrade Fusee on it"
+        )
     is_ours = new.group_id == view.group_id and new.slot in slots
     is_waiting = new.status == Status.BLANK and not new.has_log and (is_ours or not new.group_id)
     if not is_waiting and not (is_ours and new.status == Status.LEARNER):
@@ -79,7 +84,9 @@ async def teach(view: GroupView, slot: int, new: Standing, ask: Ask) -> Member:
     members = tuple(
         Member(one.slot, one.name, one.address, one.incarnation) for one in view.replicas
     )
-    answer = await ask(Learn(view.group_id, view.epoch, members, own))
+    answer = await ask(
+        Learn(view.group_id, view.epoch, members, own, format_level=view.format_level)
+    )
     if not isinstance(answer, Founded):
         raise _refused(answer)
     return own

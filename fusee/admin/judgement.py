@@ -118,6 +118,7 @@ def judge(
         seen_through=newest.name,
         replicas=replicas,
         strays=_strays(answers),
+        format_level=max(one.standing.format_level for one in answers.by_slot.values()),
         newcomers=newcomers_of(
             newest, leader.standing if leader is not None else None, answers.others
         ),
@@ -239,6 +240,8 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
         refused=standing.refused,
         silence_ms=standing.silence_ms,
         quorum_ms=standing.quorum_ms,
+        backoff_ms=standing.backoff_ms,
+        readable_level=standing.readable_level,
     )
     if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
         return found

@@ -195,7 +195,11 @@ _GROUP = (
         _of_node(lambda it: {(cause.value,): count for cause, count in it.views_begun.items()}),
         ("reason",),
     ),
-    Metric("fusee_group_epoch", "Rises with each change of members.", _number(lambda it: it.epoch)),
+    Metric(
+        "fusee_group_epoch",
+        "Rises with each change of members or format level.",
+        _number(lambda it: it.epoch),
+    ),
     Metric("fusee_group_replicas", "Members of its group.", _number(lambda it: it.member_count)),
     Metric(
         "fusee_quorum_replicas",
@@ -216,6 +220,16 @@ _GROUP = (
         "fusee_quorum_timeout_seconds",
         "After so long without a quorum it stops acting as the primary.",
         _number(lambda it: _seconds(it.quorum_ms)),
+    ),
+    Metric(
+        "fusee_silence_backoff_seconds",
+        "The silence timeout that back-off has set after a primary paused; 0 without back-off.",
+        _number(lambda it: _seconds(it.backoff_ms)),
+    ),
+    Metric(
+        "fusee_group_format_level",
+        "The format level that the group has committed.",
+        _number(lambda it: it.format_level),
     ),
     Metric(
         "fusee_node_loop_lag_seconds",

@@ -12,6 +12,7 @@ import click
 
 from fusee.admin.asked import Unheard
 from fusee.admin.group_view import RESERVED, SET_BACK, GroupView, LastKnown, Part, ReasonCode, State
+from fusee.admin.upgrade import target_level
 from fusee.cli.exits import ExitCode
 from fusee.cli.growth_advice import on_finishing, on_founding, on_newcomers
 from fusee.cli.output import duration, print_table, print_tsv, timestamp
@@ -94,7 +95,23 @@ def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
     at = timestamp(time_of(view.seen_at_us))
     seen = f"{at} through {view.seen_through}"
     pairs.append(("commit", f"{at_least}{view.commit_op:,}", "seen", seen))
+    pairs.append(("format", _level_text(view), "waits", _silence_text(view)))
     return pairs
+
+
+def _level_text(view: GroupView) -> str:
+    is_upgrading = target_level(view) > view.format_level
+    return f"level {view.format_level}{', upgrade not finalized' if is_upgrading else ''}"
+
+
+def _silence_text(view: GroupView) -> str:
+    """Say how long the group waits for a silent primary, and whether back-off is the reason."""
+    silence_ms = max(one.silence_ms or 0 for one in view.replicas)
+    if not silence_ms:
+        return "?"
+    is_backoff = any(one.backoff_ms == silence_ms for one in view.replicas)
+    why = " (back-off after a pause)" if is_backoff else ""
+    return f"{duration(silence_ms * 1000)} for a silent primary{why}"
 
 
 def _leader_text(primary: Leader, now_us: int) -> str:
@@ -207,7 +224,7 @@ def advice_on(view: GroupView) -> list[str]:
     elif ReasonCode.UNDECIDED in codes:
         lines.append("Bring back who is missing. To go on without that batch: fusee cluster decide")
     elif ReasonCode.NO_PRIMARY in codes:
-        lines.append("A view change takes well under a second: look again, or --watch 1")
+        lines.append("A view change takes about a second at most: look again, or --watch 1")
     elif view.reasons and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"The next loss stops commits{remedy}")
@@ -228,6 +245,7 @@ def document_of(view: GroupView) -> dict[str, Any]:
     return {
         "format": JSON_FORMAT,
         "cluster": {"name": view.cluster, "id": view.group_id.hex(), "epoch": view.epoch},
+        "format_level": view.format_level,
         "state": view.state,
         "reasons": reasons,
         "quorum": {
@@ -279,7 +297,7 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
     numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
     found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}
     more = ("clock_ms", "repaired", "repaired_ago_ms", "refused", "silence_ms", "quorum_ms")
-    return found | _present(replica, (*numbers, "version", *more))
+    return found | _present(replica, (*numbers, "version", *more, "backoff_ms", "readable_level"))
 
 
 def _newcomer_document(one: Newcomer) -> dict[str, Any]:

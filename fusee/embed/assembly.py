@@ -20,6 +20,7 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.embed.beside import StillWorking, beside
@@ -339,7 +340,10 @@ def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
 
 
 def _lead_new_view(log: FileLog, ts_us: int) -> ReplicaState:
-    """Return a state that leads the view after the stored one, once that view is on disk."""
+    """Return a state that leads the view after the stored one, once that view is on disk.
+
+    The same write raises the format level: a standalone engine is the only reader of its log (K-4).
+    """
     superblock = log.superblock
     state = _state(
         superblock.group_id,
@@ -353,7 +357,13 @@ def _lead_new_view(log: FileLog, ts_us: int) -> ReplicaState:
     assert ready.persist_view
     vouch = BatchId(log.head_op, log.head_hash)
     log.save_superblock(
-        msgspec.structs.replace(superblock, view=state.view, log_view=state.log_view, vouch=vouch)
+        msgspec.structs.replace(
+            superblock,
+            view=state.view,
+            log_view=state.log_view,
+            vouch=vouch,
+            format_level=NEWEST_LEVEL,
+        )
     )
     on_view_persisted(state)
     return state

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import DirectoryRefused
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import SHARD_COUNT
 from fusee.io.log_files import NewGroup, load_superblock, save_superblock
 from fusee.log.scan import LogScan
@@ -35,10 +36,14 @@ class Founded(msgspec.Struct, frozen=True):
     head: BatchId = BatchId()
     """The last batch of the log that the group was founded with."""
     shard_count: int = SHARD_COUNT
+    format_level: int = NEWEST_LEVEL
 
 
 def found_group(
-    device: Device, members: tuple[Member, ...], checkpoint: Checkpoint = NO_CHECKPOINT
+    device: Device,
+    members: tuple[Member, ...],
+    checkpoint: Checkpoint = NO_CHECKPOINT,
+    format_level: int = NEWEST_LEVEL,
 ) -> Founded:
     """Make the directory of a lone engine that of slot 0, in one write of its superblock.
 
@@ -55,6 +60,11 @@ def found_group(
     superblock = stored.superblock
     if members[0].incarnation != superblock.incarnation:
         raise DirectoryRefused("slot 0 of the member table is another directory than this one.")
+    if format_level < superblock.format_level:
+        raise DirectoryRefused(
+            f"its log is at format level {superblock.format_level}, and the group would be at level"
+            f" {format_level}. Upgrade Fusee on every replica, and where this command runs"
+        )
     scan = LogScan(device.read, device.files(), superblock)
     for _ in scan.batches():
         pass
@@ -80,9 +90,11 @@ def found_group(
         view=view,
         # What a lone engine has there is a savepoint, which no other member could confirm (C-1).
         checkpoint=checkpoint,
+        format_level=format_level,
     )
     save_superblock(device, founded, stored)
-    return Founded(superblock.group_id, BatchId(end.op, end.hash), superblock.shard_count)
+    head = BatchId(end.op, end.hash)
+    return Founded(superblock.group_id, head, superblock.shard_count, format_level)
 
 
 def new_member(founded: Founded, members: tuple[Member, ...], slot: int) -> NewGroup:
@@ -93,6 +105,7 @@ def new_member(founded: Founded, members: tuple[Member, ...], slot: int) -> NewG
         incarnation=members[slot].incarnation,
         slot=slot,
         shard_count=founded.shard_count,
+        format_level=founded.format_level,
         epoch=FIRST_EPOCH,
         members=members,
         unknown=Unknown(1, 0, founded.head.op) if founded.head.op else None,
@@ -111,6 +124,7 @@ def new_learner(group: Founded, epoch: int, members: tuple[Member, ...], own: Me
         slot=own.slot,
         role=Role.LEARNER,
         shard_count=group.shard_count,
+        format_level=group.format_level,
         epoch=epoch,
         members=members,
         outside=(own,),

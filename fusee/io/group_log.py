@@ -383,4 +383,5 @@ def _in_epoch(superblock: Superblock, table: Table) -> Superblock:
         outside=dropped if is_member else own,
         epoch_start=table.start,
         epoch_view=table.view,
+        format_level=table.format_level,
     )

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 import msgspec
 
 from fusee.base.errors import DirectoryRefused, StorageFull
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, MIB, SHARD_COUNT, STORAGE_RESERVE_BYTES
 from fusee.log import superblock as sb
 from fusee.log.device import NoSpace
@@ -72,6 +73,7 @@ class NewGroup(msgspec.Struct, frozen=True):
     unknown: Unknown | None = None
     """What a new member of a group that has a log cannot speak about."""
     origin: Origin | None = None
+    format_level: int = NEWEST_LEVEL
     begins_at: Checkpoint = Checkpoint()
     """What the run store has that lies there already: the log begins behind it."""
 
@@ -222,6 +224,7 @@ def format_directory(device: Device, new: NewGroup, *, now_us: int) -> Stored:
         unknown=new.unknown,
         checkpoint=begin,
         origin=new.origin,
+        format_level=new.format_level,
         seq_floor=_SEQ_BEFORE_FIRST + 1,
         ts_us=max(now_us, begin.ts_us),
     )

@@ -84,7 +84,11 @@ class OpenedMember(msgspec.Struct, frozen=True):
         unknown = superblock.unknown
         durable_op = tail.first_not_durable(tail.base.op) - 1
         table = Table(
-            superblock.epoch, superblock.members, superblock.epoch_start, superblock.epoch_view
+            superblock.epoch,
+            superblock.members,
+            superblock.epoch_start,
+            superblock.epoch_view,
+            superblock.format_level,
         )
         slot = table.place_of(superblock.incarnation, superblock.slot)
         return ReplicaState(

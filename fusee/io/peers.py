@@ -167,9 +167,16 @@ class Peers:
     def meet(self, table: Table, guests: tuple[Member, ...]) -> None:
         """Go by another table of members, on the same connections as far as they are in it.
 
-        Who is in it no more is hung up on, and not let in again (L-2).
+        Who is in it no more is hung up on, and not let in again (L-2). Neither is a replica that
+        cannot read the table's format level (K-4).
         """
-        self.me = replace(self.me, epoch=table.epoch, members=table.members, guests=guests)
+        self.me = replace(
+            self.me,
+            epoch=table.epoch,
+            members=table.members,
+            guests=guests,
+            format_level=table.format_level,
+        )
         self._up = {}
         moved: list[tuple[int, int]] = []
         known = {row.incarnation for row in (*table.members, *guests)}
@@ -183,7 +190,8 @@ class Peers:
             is_stranger = before.incarnation not in known and before.epoch <= table.epoch
             heard_as = number if before.purpose is Purpose.PROTOCOL else slot
             is_certified = connection.session.may_be(heard_as)
-            if is_stranger or not (is_certified and self._may_have(number, before.purpose)):
+            may_stay = is_certified and before.readable_level >= table.format_level
+            if is_stranger or not (may_stay and self._may_have(number, before.purpose)):
                 connection.abort()
                 if before.purpose is Purpose.PROTOCOL:
                     moved.append((before.slot, -1))

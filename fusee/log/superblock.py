@@ -7,7 +7,9 @@ is refused; the best single copy is never used.
 
     offset 0, 64 KiB, 128 KiB, 192 KiB:  header | body (msgpack) | zeros up to 4 KiB
 
-The checksum covers everything but the copy's own index, so identical copies share it.
+The checksum covers everything but the copy's own index, so identical copies share it. The
+header's format number is the directory's format level, so a build refuses a directory whose level
+it cannot read before it looks at anything else (K-4).
 
 Format and rules: docs/internals/log.md.
 """
@@ -22,13 +24,13 @@ import msgspec
 
 from fusee.base.checksum import HASH_SIZE, NO_HASH, hash128
 from fusee.base.errors import DirectoryRefused
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, KIB, SHARD_COUNT
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
 FILE: Final = "superblock"
-SUPERBLOCK_FORMAT: Final = 1
 COPY_COUNT: Final = 4
 COPY_DISTANCE: Final = 64 * KIB
 OPEN_QUORUM: Final = 2
@@ -206,6 +208,8 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     halfway: LogBase | None = None
     """Where some segment from `base` to `resume` begins. A lone engine lets go of those before it
     once enough lies behind it, though it has read none of them (RS-18)."""
+    format_level: int = INITIAL_LEVEL
+    """The level that the group has committed, as of `epoch`; see `fusee.base.format_levels`."""
 
     @property
     def own(self) -> Member | None:
@@ -264,7 +268,7 @@ def _encode(stored: Stored, copy: int) -> bytes:
         _MAGIC,
         stored.checksum,
         copy,
-        SUPERBLOCK_FORMAT,
+        stored.superblock.format_level,
         stored.sequence,
         stored.parent,
         len(body),
@@ -287,7 +291,7 @@ def decode_copy(block: bytes | None, copy: int) -> Stored | SuperblockFault:
         return SuperblockFault.NOT_A_SUPERBLOCK
     if hash128(memoryview(block)[_CHECKED_FROM:]) != checksum or index != copy:
         return SuperblockFault.QUORUM_LOST
-    if version != SUPERBLOCK_FORMAT:
+    if not INITIAL_LEVEL <= version <= NEWEST_LEVEL:
         return SuperblockFault.OTHER_FORMAT
     if body_bytes > _BODY_BYTES_MAX:
         return SuperblockFault.QUORUM_LOST
@@ -296,7 +300,7 @@ def decode_copy(block: bytes | None, copy: int) -> Stored | SuperblockFault:
         superblock = _decode_body(body)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         return SuperblockFault.QUORUM_LOST
-    if not _is_sound(superblock):
+    if not _is_sound(superblock) or superblock.format_level != version:
         return SuperblockFault.QUORUM_LOST
     return Stored(superblock, sequence, parent, checksum, body)
 
@@ -367,7 +371,8 @@ def _refusal(faults: list[SuperblockFault], blocks: Sequence[bytes | None]) -> S
         return SuperblockRefused(
             SuperblockFault.OTHER_FORMAT,
             f"superblock: written in format {', '.join(map(str, versions))}; this build reads"
-            f" format {SUPERBLOCK_FORMAT}. Open the directory with the build that wrote it.",
+            f" format {INITIAL_LEVEL} to {NEWEST_LEVEL}. Open the directory with the build that"
+            " wrote it, or a later one.",
         )
     if faults.count(SuperblockFault.NOT_A_SUPERBLOCK) == COPY_COUNT:
         return SuperblockRefused(

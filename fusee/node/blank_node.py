@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import DirectoryRefused, EngineError
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.founding import Founded as GroupFounded
 from fusee.io.founding import found_group, new_learner
 from fusee.io.log_files import check_blank, format_directory, load_superblock
@@ -93,6 +94,7 @@ class BlankNode:
         if alone is None:
             check_blank(device)
         self._has_log = alone is not None
+        self._format_level = INITIAL_LEVEL if alone is None else alone.format_level
         self._reserved = (
             load_reservation(device)
             if alone is None
@@ -109,6 +111,9 @@ class BlankNode:
                     return self._standing()
                 case Reserve():
                     return self._reserve(question)
+                case Found() | Learn() if question.format_level > NEWEST_LEVEL:
+                    text = f"{self._me.name} does not read format level {question.format_level}"
+                    return No(NoReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it")
                 case Found():
                     return self._found(question)
                 case Learn():
@@ -134,6 +139,8 @@ class BlankNode:
             status=Status.BLANK,
             at_us=self._surroundings.clock.wall_us(),
             named=me.replicas,
+            readable_level=NEWEST_LEVEL,
+            format_level=self._format_level,
         )
         if reserved is None:
             return standing
@@ -171,9 +178,13 @@ class BlankNode:
         ):
             return No(NoReason.BAD_TABLE, f"the table of members does not have {name} in its slot")
         if self._has_log:
-            founded = found_group(self._device, asked.members, self._checkpoint())
+            founded = found_group(
+                self._device, asked.members, self._checkpoint(), asked.format_level
+            )
         else:
-            founded = GroupFounded(asked.group_id, asked.head, asked.shard_count)
+            founded = GroupFounded(
+                asked.group_id, asked.head, asked.shard_count, asked.format_level
+            )
             found_member(self._device, reserved, founded, asked.members)
         self._end()
         return Founded(founded.head, founded.shard_count)
@@ -193,7 +204,9 @@ class BlankNode:
                 f"{name} is in the table of members already. If an init was cut off, fusee cluster"
                 " init finishes it. Else start it on a directory that is quite empty",
             )
-        group = GroupFounded(asked.group_id, shard_count=asked.shard_count)
+        group = GroupFounded(
+            asked.group_id, shard_count=asked.shard_count, format_level=asked.format_level
+        )
         new = new_learner(group, asked.epoch, asked.members, own)
         format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
         save_reservation(self._device, None)

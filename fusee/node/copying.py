@@ -3,8 +3,8 @@
     the log, where that reaches back      copy_log       ──> the same log, under other ids
     else the run store, up to date        copy_store     ──> the same runs, and a log behind them
 
-The old directory stays as it is. The new one belongs to an engine that runs alone, and a group can
-be founded on it like on any such (F-3).
+The old directory stays as it is. The new one has the same format level. It belongs to an engine
+that runs alone, and a group can be founded on it like on any such (F-3).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.io.directory import sync_directory
 from fusee.io.log_files import NewGroup
 from fusee.io.new_directory import create_directory
@@ -66,12 +67,13 @@ def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> C
 
     Raises `DirectoryRefused` where the run store cannot be used, and as `create_directory`.
     """
+    shard_count, level = log.superblock.shard_count, log.superblock.format_level
     if log.begin.op == 0:
-        return copy_log(path, log.batches, origin, log.superblock.shard_count)
+        return copy_log(path, log.batches, origin, shard_count, format_level=level)
     with closing(open_copy(source, log.superblock, log.begin.op)) as store:
         follow(store, log.begin, log.batches)
         try:
-            return copy_store(path, store, origin, log.superblock.shard_count)
+            return copy_store(path, store, origin, shard_count, format_level=level)
         except RunStoreDamaged as error:
             raise DirectoryRefused(
                 f"the run store of {source} is damaged, and the log does not reach back to make up"
@@ -80,9 +82,11 @@ def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> C
             ) from error
 
 
-def copy_log(path: Path, batches: Iterable[Batch], origin: Origin, shard_count: int) -> Copied:
+def copy_log(
+    path: Path, batches: Iterable[Batch], origin: Origin, shard_count: int, *, format_level: int
+) -> Copied:
     """Make a directory with these batches, whole or not at all. Raises as `create_directory`."""
-    new = _new_group(origin, shard_count)
+    new = _new_group(origin, shard_count, format_level)
     create_directory(path, partial(write_log, new=new, batches=batches))
     return Copied(path, new.group_id)
 
@@ -93,13 +97,15 @@ def copy_store(
     origin: Origin,
     shard_count: int,
     keys: Collection[RunKey] | None = None,
+    *,
+    format_level: int = NEWEST_LEVEL,
 ) -> Copied:
     """Make a directory with all or some runs of a store, and a log that begins behind them.
 
     Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
     then there is none.
     """
-    new = _new_group(origin, shard_count)
+    new = _new_group(origin, shard_count, format_level)
 
     def fill(device: FileDevice) -> None:
         begins_at = _build(device.directory, store, new.group_id, keys)
@@ -109,8 +115,14 @@ def copy_store(
     return Copied(path, new.group_id)
 
 
-def _new_group(origin: Origin, shard_count: int) -> NewGroup:
-    return NewGroup(os.urandom(16), os.urandom(16), shard_count=shard_count, origin=origin)
+def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
+    return NewGroup(
+        os.urandom(16),
+        os.urandom(16),
+        shard_count=shard_count,
+        origin=origin,
+        format_level=format_level,
+    )
 
 
 def _build(

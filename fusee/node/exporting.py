@@ -54,7 +54,14 @@ def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
         keys = {(run.workflow_id, run.ordinal) for run in chosen}
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
-        copy_store(target, found.store, origin, superblock.shard_count, keys)
+        copy_store(
+            target,
+            found.store,
+            origin,
+            superblock.shard_count,
+            keys,
+            format_level=superblock.format_level,
+        )
         return chosen, found.store.state.applied_op
 
     chosen, commit_op = OfflineDirectory(source).ask(copy)

@@ -132,6 +132,9 @@ class MemberDesk:
             refused=status.refused,
             silence_ms=round(status.silence_ms),
             quorum_ms=round(status.quorum_ms),
+            backoff_ms=round(status.backoff_ms),
+            readable_level=self._node.replica.state.readable_level,
+            format_level=status.format_level,
         )
 
     def _history(self) -> History:

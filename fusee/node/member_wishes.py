@@ -1,4 +1,4 @@
-"""Operators who wish a group to have other members, and when each of them is answered (M-11)."""
+"""Operators who wait for other members or a higher format level, and their answers (M-11)."""
 
 from __future__ import annotations
 
@@ -17,12 +17,15 @@ class MemberWishes:
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._wished: tuple[Member, ...] = ()
+        self._level = 0
         self._waiting: list[Callable[[bool], object]] = []
 
-    def add(self, members: tuple[Member, ...], then: Callable[[bool], object]) -> None:
-        """Wish for members; `then` hears True once they are decided, False if they are not."""
-        if self._replica.wish(members):
-            self._wished = members
+    def add(
+        self, members: tuple[Member, ...], then: Callable[[bool], object], level: int = 0
+    ) -> None:
+        """Wish for members and a level; `then` hears whether the group has decided on them."""
+        if self._replica.wish(members, level):
+            self._wished, self._level = members, level
             self._waiting.append(then)
         else:
             then(False)
@@ -31,7 +34,8 @@ class MemberWishes:
         """After each input: answer who waits if the wish is fulfilled, or gone."""
         state = self._replica.state
         if self._waiting and state.wish is None:
-            self.end(is_done=state.table.members == self._wished)
+            table = state.table
+            self.end(is_done=table.members == self._wished and table.format_level >= self._level)
 
     def end(self, *, is_done: bool) -> None:
         """Answer everybody who waits."""

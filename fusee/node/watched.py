@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import VIEW_CHANGES_KEPT_MAX
 from fusee.sdk.logs import logger
+from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.leaving import asks
 from fusee.vr.mending import is_missing
@@ -188,7 +189,9 @@ class Watched:
             head_op=state.head_op,
             durable_op=state.durable_op,
             commit_op=state.commit_op,
-            silence_ms=state.silence_ns / MS,
+            silence_ms=max(state.silence_ns, backoff.timeout_ns(state)) / MS,
+            backoff_ms=backoff.timeout_ns(state) / MS,
+            format_level=state.table.format_level,
             quorum_ms=state.quorum_ns / MS,
             loop_lag_ms=state.lag_ns / MS,
             peers=tuple(self._peer(slot, clocks_ms.get(slot)) for slot in state.others),

@@ -85,7 +85,8 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
         )
     remembering.gather(state)
     durable_op = state.durable_op
-    before, state.table = state.table, replace(table, view=view)
+    level = max(table.format_level, state.table.format_level)
+    before, state.table = state.table, replace(table, view=view, format_level=level)
     remembering.forget_others(state)
     announcements.limit_right_to_act(state)
     state.epoch = Epoch(table.epoch)

@@ -10,6 +10,8 @@ from enum import StrEnum
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL
+
 
 class Condition(StrEnum):
     """What a replica does now."""
@@ -135,6 +137,10 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """Of a primary: who is to be a member, by the slot that it is to have."""
     is_undecided: bool = False
     """The view that it is to lead waits for a batch that nobody can read."""
+    backoff_ms: float = 0.0
+    """The silence timeout that back-off has set, or 0 (N-14). `silence_ms` includes it."""
+    format_level: int = INITIAL_LEVEL
+    """The format level that the group has committed, as far as this replica knows (K-4)."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 from msgspec import Meta
 
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import MEMBERS_MAX
 from fusee.vr.table import GUESTS_FROM, guests_of
 
@@ -76,6 +77,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
     """The caller's release, for people."""
     wants_incarnation: Identity | None = None
     """Whose directory it takes that to be: a new one may have the address of the old one."""
+    readable_level: Number = INITIAL_LEVEL
+    """The newest format level that the caller reads (K-4)."""
 
 
 class Welcome(msgspec.Struct, frozen=True, array_like=True, tag="welcome"):
@@ -87,6 +90,7 @@ class Welcome(msgspec.Struct, frozen=True, array_like=True, tag="welcome"):
     incarnation: Identity
     epoch: Number
     version: Text
+    readable_level: Number = INITIAL_LEVEL
 
 
 class AdminHello(msgspec.Struct, frozen=True, array_like=True, tag="admin"):
@@ -117,6 +121,7 @@ class Peer(msgspec.Struct, frozen=True):
     incarnation: bytes
     epoch: int
     purpose: Purpose
+    readable_level: int = NEWEST_LEVEL
 
 
 class Self(msgspec.Struct, frozen=True):
@@ -134,6 +139,8 @@ class Self(msgspec.Struct, frozen=True):
     own: Member | None = None
     """The replica's own row, also while no table has it."""
     origin: Origin | None = None
+    format_level: int = INITIAL_LEVEL
+    """The level that the group has committed. A replica that cannot read it is refused."""
 
 
 def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
@@ -149,6 +156,7 @@ def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
         guests_of(superblock),
         own=superblock.own,
         origin=superblock.origin,
+        format_level=superblock.format_level,
     )
 
 
@@ -182,6 +190,7 @@ def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
         purpose,
         me.version,
         wanted.incarnation if wanted is not None else None,
+        NEWEST_LEVEL,
     )
 
 
@@ -213,7 +222,9 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
             f"{_label(me, me.slot)} is another directory than the one that is called. That is as it"
             " should be while `fusee cluster replace` is under way; else run that",
         )
-    return Welcome(PEER_FORMAT, me.group_id, me.slot, me.incarnation, me.epoch, me.version)
+    return Welcome(
+        PEER_FORMAT, me.group_id, me.slot, me.incarnation, me.epoch, me.version, NEWEST_LEVEL
+    )
 
 
 def answer_admin(
@@ -300,7 +311,23 @@ def _refused_member(
             " its directory does not come back under its old identity: run"
             " `fusee cluster replace`, unless that is under way",
         )
-    return check_certificate(me, number_of(me, said.slot, incarnation, purpose), names)
+    number = number_of(me, said.slot, incarnation, purpose)
+    return check_certificate(me, number, names) or _refused_level(me, slot, said)
+
+
+def _refused_level(me: Self, slot: int, said: Hello | Welcome) -> Refused | None:
+    """Refuse a replica that cannot read the group's format level (K-4).
+
+    The reason is one that the first release knows, so that it can log the text.
+    """
+    if said.readable_level >= me.format_level:
+        return None
+    return Refused(
+        Refusal.OTHER_FORMAT,
+        f"the group has committed format level {me.format_level}, and {_label(me, slot)} runs a"
+        f" release that reads only level {said.readable_level}. Upgrade Fusee on that replica: a"
+        " level cannot be lowered",
+    )
 
 
 def _refused_certificate(cluster: str, replica: str, names: AbstractSet[str]) -> Refused | None:

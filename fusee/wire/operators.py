@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 
 from fusee.base.checksum import HASH_SIZE
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import (
     HANDOVER_GRACE_S,
     MEMBERS_MAX,
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
 GRACE_MS_MAX = 3_600_000
 """All runs wait while a primary hands over."""
+Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]
 Patience = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
 
 
@@ -79,6 +81,7 @@ class Found(Message, frozen=True, tag="found"):
     head: BatchId = BatchId()
     """The last batch of the log that the group begins with, by slot 0's word."""
     shard_count: Number = SHARD_COUNT
+    format_level: Level = INITIAL_LEVEL
 
 
 class Learn(Message, frozen=True, tag="learn"):
@@ -90,6 +93,7 @@ class Learn(Message, frozen=True, tag="learn"):
     """Of the present epoch."""
     own: Member
     shard_count: Number = SHARD_COUNT
+    format_level: Level = INITIAL_LEVEL
 
 
 class Replace(Message, frozen=True, tag="replace"):
@@ -108,6 +112,15 @@ class Grow(Message, frozen=True, tag="grow"):
     group_id: Identity
     epoch: Number
     members: tuple[Member, ...]
+    within_ms: Patience = 60_000
+
+
+class RaiseLevel(Message, frozen=True, tag="raise_level"):
+    """Commit a format level that every member reads (K-4). Asked and answered as `Replace` is."""
+
+    group_id: Identity
+    epoch: Number
+    format_level: Level
     within_ms: Patience = 60_000
 
 
@@ -160,6 +173,7 @@ Question = (
     | Learn
     | Replace
     | Grow
+    | RaiseLevel
     | Release
     | HandOver
     | LeaveView
@@ -271,6 +285,12 @@ class Standing(Message, frozen=True, tag="standing"):
     """After so long without a word it suspects its primary."""
     quorum_ms: Number | None = None
     """After so long without a quorum it stops acting as one."""
+    backoff_ms: Number = 0
+    """The silence timeout that back-off has set, or 0. `silence_ms` includes it."""
+    readable_level: Level = INITIAL_LEVEL
+    """The newest format level that its release reads."""
+    format_level: Level = INITIAL_LEVEL
+    """The level of its directory: the one that its group has committed, as far as it knows."""
 
 
 class ViewBegun(Message, frozen=True):
@@ -311,7 +331,7 @@ class Released(Message, frozen=True, tag="released"):
 
 
 class Replaced(Message, frozen=True, tag="replaced"):
-    """The learners are members, for good."""
+    """The learners are members, or the format level is raised, for good."""
 
     epoch: Number
 
@@ -358,6 +378,8 @@ class NoReason(StrEnum):
     """Other members are on their way already."""
     NOT_NEAR = "not_near"
     """In the time given not all learners have come near the log. The members stay as they are."""
+    LEVEL_NOT_READ = "level_not_read"
+    """A replica does not read the format level, or is not connected and so not known to."""
     BAD_TABLE = "bad_table"
     NOT_UNDERSTOOD = "not_understood"
     NOT_OPEN = "not_open"

@@ -165,7 +165,9 @@ class Session:
             self.ended = Ended(said.reason, said.text)
         else:
             number = number_of(self.me, hello.slot, hello.incarnation, hello.purpose)
-            self._agree(Peer(number, hello.incarnation, hello.epoch, hello.purpose))
+            self._agree(
+                Peer(number, hello.incarnation, hello.epoch, hello.purpose, hello.readable_level)
+            )
 
     def _answer_admin(self, hello: AdminHello) -> None:
         said = answer_admin(self.me, hello, self._names)
@@ -184,7 +186,9 @@ class Session:
             self.ended = Ended(refused.reason, refused.text)
         else:
             number = number_of(self.me, said.slot, said.incarnation, self._purpose)
-            self._agree(Peer(number, said.incarnation, said.epoch, self._purpose))
+            self._agree(
+                Peer(number, said.incarnation, said.epoch, self._purpose, said.readable_level)
+            )
 
     def _agree(self, peer: Peer) -> None:
         self.peer = peer

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from fusee.base.checksum import hash128
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log import superblock as sb
 from fusee.log.boot import SEQ_GAP
@@ -179,7 +180,7 @@ def _with_checksum(stored: Stored) -> bytes:
 def _later_superblock(disk: Disk, stored: Stored) -> str:
     for copy in range(sb.COPY_COUNT):
         block = bytearray(sb.encode_copy(stored, copy))
-        block[28:32] = (2).to_bytes(4, "little")
+        block[28:32] = (NEWEST_LEVEL + 1).to_bytes(4, "little")
         block[8:24] = hash128(block[28:])
         disk.names[sb.FILE].put(sb.copy_offset(copy), bytes(block))
     return "the superblock is of a later format"

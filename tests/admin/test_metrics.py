@@ -46,12 +46,15 @@ OF_A_REPLICA = {
     "refused": "fusee_connections_refused_total",
     "silence_ms": "fusee_silence_timeout_seconds",
     "quorum_ms": "fusee_quorum_timeout_seconds",
+    "backoff_ms": "fusee_silence_backoff_seconds",
+    "readable_level": "fusee_build_info",
 } | dict.fromkeys(("address", "incarnation", "rtt_us", "text"), OF_WHO_ASKS)
 OF_A_GROUP = {
     "cluster": "fusee_replica_info",
     "group_id": "fusee_replica_info",
     "state": "fusee_replica_has_primary",
     "epoch": "fusee_group_epoch",
+    "format_level": "fusee_group_format_level",
     "quorum": "fusee_quorum_replicas",
     "spare": "fusee_quorum_margin_replicas",
     "primary": "fusee_view_begun_timestamp_seconds",

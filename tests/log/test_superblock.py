@@ -121,6 +121,17 @@ def test_another_format_is_named_with_the_one_we_read():
     assert "reads format 1" in str(error)
 
 
+@pytest.mark.parametrize("level", [1, 2])
+def test_the_header_names_the_format_level_so_that_older_builds_refuse_it(level):
+    stored = store(msgspec.structs.replace(FIRST, format_level=level), None)
+    blocks = [encode_copy(stored, copy) for copy in range(COPY_COUNT)]
+
+    assert blocks[0] == reformat(blocks[0], version=level)
+    assert choose(blocks).superblock.format_level == level
+    mismatched = [reformat(block, version=3 - level) for block in blocks]
+    assert refusal(mismatched).fault is SuperblockFault.QUORUM_LOST
+
+
 def reformat(block: bytes, version: int) -> bytes:
     from fusee.base.checksum import hash128
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.hello import (
     PEER_FORMAT,
     Purpose,
@@ -26,8 +27,31 @@ def call(caller, listener, *, names=None, wants=1):
 def test_a_member_is_let_in_and_told_who_answers():
     me = replica("b")
     welcome = call(replica("a"), me)
-    assert welcome == Welcome(PEER_FORMAT, me.group_id, 1, me.incarnation, 1, "1.2.3")
+    assert welcome == Welcome(PEER_FORMAT, me.group_id, 1, me.incarnation, 1, "1.2.3", NEWEST_LEVEL)
     assert check_welcome(replica("a"), 1, welcome, None) is None
+
+
+@pytest.mark.parametrize("purpose", Purpose)
+@pytest.mark.parametrize("level", [1, 2])
+def test_the_first_release_is_let_in_until_the_group_commits_a_later_level(level, purpose):
+    a, b = (msgspec.structs.replace(replica(name), format_level=level) for name in "ab")
+    hello = hello_of(a, 1, purpose)
+    old_hello, old_welcome = (without_last_field(said) for said in (hello, answer(b, hello, None)))
+
+    as_listener = answer(b, old_hello, None)
+    as_caller = check_welcome(a, 1, old_welcome, None, purpose)
+
+    for said, name in ((as_listener, "a"), (as_caller, "b")):
+        assert isinstance(said, Refused) == (level == 2)
+        if level == 2:
+            assert said.reason is Refusal.OTHER_FORMAT
+            assert f"committed format level 2, and replica {name} " in said.text
+            assert "reads only level 1. Upgrade Fusee" in said.text
+
+
+def without_last_field(said):
+    """Return a hello or a welcome as the first release sends it."""
+    return msgspec.convert(msgspec.msgpack.decode(msgspec.msgpack.encode(said))[:-1], type(said))
 
 
 @pytest.mark.parametrize(
