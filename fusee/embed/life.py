@@ -21,7 +21,7 @@ from fusee.embed.housekeeping import Housekeeping
 from fusee.embed.last_flush import flush_rest
 from fusee.embed.marking import Marking
 from fusee.embed.owner import serve
-from fusee.embed.programs import Registry, loader
+from fusee.embed.programs import Loader, Registry
 from fusee.embed.pump import Pump
 from fusee.embed.slowing import Slowing
 from fusee.embed.watchdog import Watchdog
@@ -155,9 +155,9 @@ class Life:
             assembly.node,
             table=assembly.table,
             steps=self.runner,
-            load_program=loader(
+            load_program=Loader(
                 self.registry, lambda: self.core, surroundings.entropy, surroundings.python
-            ),
+            ).load,
             say=emit,
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=self.surroundings.journal_limits,

@@ -94,52 +94,61 @@ def _no_code(registry: Registry, run: Run, facts: RunFacts) -> Held:
     )
 
 
-def loader(
-    registry: Registry,
-    core_of: Callable[[], Core],
-    entropy: Callable[[int], bytes],
-    python: str,
-) -> Callable[[Run, Machine], Program | Held]:
-    """Return the function by which the engine loads the code of a run."""
+class Loader:
+    """Loads the code of runs for one engine. Implements `sdk.activation.RunServices`."""
 
-    def load(run: Run, machine: Machine) -> Program | Held:
+    def __init__(
+        self,
+        registry: Registry,
+        core_of: Callable[[], Core],
+        entropy: Callable[[int], bytes],
+        python: str,
+    ) -> None:
+        """`core_of` returns the engine, which is made after its loader."""
+        self._registry = registry
+        self._core_of = core_of
+        self.entropy = entropy
+        self._python = python
+
+    def load(self, run: Run, machine: Machine) -> Program | Held:
+        """Return the code of a run before its first turn, or why the run is held."""
         facts = machine.facts
-        workflow = registry.find(facts.workflow, facts.version)
+        workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
-            return _no_code(registry, run, facts)
-        core, started = core_of(), run.facts()
+            return _no_code(self._registry, run, facts)
+        return Activation(workflow, machine, run, self)
 
-        def send(position: int, target_id: str, name: str, payload: bytes) -> None:
-            stage(core, run, position, target_id, name, payload)
+    def now_us(self) -> int:
+        """Return the time of the group."""
+        return self._core_of().log.now_us()
 
-        def begin_next(
-            search: Described, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
-        ) -> Callable[[], Started]:
-            version = version or facts.version
-            # Of a version that is not here the next run says so, and waits for it.
-            code = registry.find(facts.workflow, version) or workflow
-            payload = code.signature.check(args, kwargs)
-            return lambda: Started(
-                facts.workflow,
-                version,
-                payload,
-                run.facts().request_id,
-                core.log.now_us(),
-                python,
-                __version__,
-                code.retention_s,
-                search.attributes,
-            )
+    def stage(self, run: Run, position: int, target_id: str, name: str, payload: bytes) -> None:
+        """Add a signal for another run to the present turn."""
+        stage(self._core_of(), run, position, target_id, name, payload)
 
-        return Activation(
-            workflow,
-            machine,
-            started.input,
-            started.attributes,
-            stage=send,
-            begin_next=begin_next,
-            entropy=entropy,
-            now_us=core.log.now_us,
+    def begin_next(
+        self,
+        run: Run,
+        search: Described,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        version: str | None,
+    ) -> Callable[[], Started]:
+        """Encode the arguments of the next run, and return a function that makes its start."""
+        started, find = run.facts(), self._registry.find
+        version = version or started.version
+        # Of a version that is not here the next run says so, and waits for it.
+        code = find(started.workflow, version) or find(started.workflow, started.version)
+        assert code is not None, "the code that calls this is registered"
+        payload = code.signature.check(args, kwargs)
+        return lambda: Started(
+            started.workflow,
+            version,
+            payload,
+            started.request_id,
+            self.now_us(),
+            self._python,
+            __version__,
+            code.retention_s,
+            search.attributes,
         )
-
-    return load

@@ -115,7 +115,7 @@ class Program(Protocol):
         """Whether a query handler has changed the state it was to read; replay gives it back."""
         ...
 
-    def begin(self) -> None:
+    def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
         ...
 

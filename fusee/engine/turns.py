@@ -128,7 +128,7 @@ def _load(core: Core, run: Run) -> None:
         core.hold(run, loaded)
         return
     run.program = loaded
-    loaded.begin()
+    loaded.begin(started.input)
     _after_turn(core, run, loaded)
 
 

@@ -19,6 +19,7 @@ from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop
 from collections import deque
 from contextvars import copy_context
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from fusee.base.exits import came_by_signal
@@ -32,7 +33,7 @@ from fusee.loop.timer_names import timer_name
 from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable, Coroutine, Sized
     from contextvars import Context
     from types import AsyncGeneratorType
 
@@ -44,6 +45,8 @@ _TASKS_PRUNE_FIRST = 16
 _ERRORS_MAX = 100
 _LAST_DUE_US = 253_402_300_800_000_000
 """The end of year 9999, where datetime ends."""
+_NEVER_READY: deque[Ready] = deque(maxlen=0)
+"""The queue of closed loops: whatever the engine still delivers is dropped."""
 
 
 class WorkflowLoop(IllegalCalls):
@@ -58,8 +61,9 @@ class WorkflowLoop(IllegalCalls):
         """Tasks and futures created so far; the newest one's number."""
         self.evicting = False
         """True from the start of `evict` on: calls on ctx must go to `evicted_call` instead."""
-        self.run_asyncgens = AsyncGens()
-        self._loose = self.run_asyncgens.loose
+        self.has_asyncgens = False
+        """Whether `run_asyncgens` exists."""
+        self._loose: Sized = ()
         self._closing: WorkflowTask[None] | None = None
         """Closes the async generators that the code has left open."""
         self.turning_in = 0
@@ -72,6 +76,13 @@ class WorkflowLoop(IllegalCalls):
         self.patience = EVICTED_CALLS_MAX
         """Calls that are left until code that is to unwind counts as an endless loop."""
         self._closed = False
+
+    @cached_property
+    def run_asyncgens(self) -> AsyncGens:
+        """The run's unfinished async generators. Made when the first one is iterated."""
+        asyncgens = AsyncGens()
+        self.has_asyncgens, self._loose = True, asyncgens.loose
+        return asyncgens
 
     # ---------------------------------------------------------------- turning
 
@@ -230,9 +241,8 @@ class WorkflowLoop(IllegalCalls):
 
     # ---------------------------------------------------------------- errors
 
-    def get_debug(self) -> bool:
-        """Return False: debug mode would slow each future down and change no order."""
-        return False
+    get_debug = bool  # type: ignore[assignment]  # Every future asks, so it is no Python function.
+    """Return False: debug mode would slow each future down and change no order."""
 
     def get_exception_handler(self) -> None:
         """Return None: errors go to the engine by `take_errors`."""
@@ -256,10 +266,12 @@ class WorkflowLoop(IllegalCalls):
 
         Left to the collector it would be told at any time, or never.
         """
-        done = [task for task in self.tasks if task.done()]
-        self.tasks[:] = [task for task in self.tasks if not task.done()]
-        for task in done:
-            if getattr(task, "_log_traceback", False):
+        tasks = self.tasks.copy()
+        self.tasks.clear()
+        for task in tasks:
+            if not task.done():
+                self.tasks.append(task)
+            elif getattr(task, "_log_traceback", False):
                 message = f"the error of task {task.get_name()} was never retrieved"
                 self.call_exception_handler({"message": message, "exception": task.exception()})
 
@@ -331,17 +343,17 @@ class WorkflowLoop(IllegalCalls):
         """
         if self._closed:
             return []
-        if self.is_running():
+        if _get_running_loop() is self:
             raise RuntimeError("a run is evicted between its turns")
         self.evicting = True
-        refused = unwind(self)
-        if refused:
-            leak(self)
-        else:
-            self.tasks.clear()
+        # Usually the code has returned and left nothing behind.
+        refused = unwind(self) if self.tasks or self.ready or self.has_asyncgens else []
         self._closed = True
-        # Whatever the engine still delivers falls into a queue that holds nothing.
-        self.ready = deque(maxlen=0)
+        self.ready = _NEVER_READY
+        if not refused:
+            self.tasks.clear()
+            return []
+        leak(self)
         return [task.get_name() for task in refused]
 
     def evicted_call(self) -> WorkflowFuture[Any]:

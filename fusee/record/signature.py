@@ -145,6 +145,8 @@ class CallSignature:
 
     def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """Return the payload of a call that is known to be readable as the registered types."""
+        if not kwargs and self._is_plain(args):  # Plain values are their own decoding.
+            return self._write(dict(zip(self._names, args)))  # noqa: B905
         data = self.encode_call(args, kwargs)
         try:
             self.decode_call(data)
@@ -156,9 +158,7 @@ class CallSignature:
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """Return the payload and the arguments to call the function with later."""
-        if not kwargs and self._is_plain(args):
-            if not args:
-                return b"", args, kwargs
+        if not kwargs and (tuple(map(type, args)) in self._plain_shapes or self._is_plain(args)):
             return self._write(dict(zip(self._names, args))), args, kwargs  # noqa: B905
         placed = self._place(args, kwargs)
         lowered = self._lower(placed)
@@ -199,7 +199,7 @@ class CallSignature:
 
     # ------------------------------------------------------------ parts
 
-    def _is_plain(self, args: tuple[Any, ...]) -> bool:
+    def _is_plain(self, args: Sequence[Any]) -> bool:
         """Whether positional arguments fit by number and are all written as they are."""
         shape = tuple(map(type, args))
         if shape in self._plain_shapes:

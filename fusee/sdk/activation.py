@@ -9,10 +9,9 @@ from __future__ import annotations
 
 from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop
-from collections.abc import Callable
 from contextvars import Context as VarContext
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from fusee.base.errors import CodeError, DecodeError, FuseeError, ReadOnlyViolation
 from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
@@ -37,51 +36,83 @@ from fusee.sdk.source import call_site, rest_site
 from fusee.sdk.step import NO_OPTIONS
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.run import Run
     from fusee.journal.machine import Machine
-    from fusee.record.attributes import Attributes
+    from fusee.record.kinds import Started
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
 
-Stage = Callable[[int, str, str, bytes], None]
 AnyOp = Op[Any] | TimerOp
 VALUE = Outcome.VALUE
 PARKED = -1
 """Instead of a position: the operation of a run that leaves memory."""
 STEP = OpKind.STEP
+_RETURNED = Called("returned", "")
+
+
+class RunServices(Protocol):
+    """What the code of a run needs from its engine. One object serves all runs."""
+
+    def entropy(self, size_bytes: int, /) -> bytes:
+        """Return random bytes."""
+        ...
+
+    def now_us(self) -> int:
+        """Return the time of the group."""
+        ...
+
+    def stage(self, run: Run, position: int, target_id: str, name: str, payload: bytes) -> None:
+        """Add a signal for another run to the present turn. Raises what the sender shall see."""
+        ...
+
+    def begin_next(
+        self,
+        run: Run,
+        search: Described,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        version: str | None,
+    ) -> Callable[[], Started]:
+        """Encode the arguments of the next run and return `Continuation.start`.
+
+        Raises if they do not fit. The result must not refer to the code of the run, which refers
+        to it: only the garbage collector could free that cycle.
+        """
+        ...
+
+
+class _Part(Protocol):
+    """A facility of a run that refers back to its activation until it is closed."""
+
+    def close(self) -> None: ...
+
+
+Part = TypeVar("Part", bound=_Part)
 
 
 class Activation:
-    """The code of one run in memory. Implements `engine.program.Program`."""
+    """The code of one run in memory. Implements `engine.program.Program`.
+
+    Most runs never log, draw, answer a query or set an attribute. Each of those parts is made on
+    first use, since every object of a waiting run also costs time in the garbage collector.
+    """
 
     def __init__(
-        self,
-        workflow: Workflow[Any, Any],
-        machine: Machine,
-        input_payload: bytes,
-        attributes: Attributes,
-        *,
-        stage: Stage,
-        begin_next: continuation.BeginNext,
-        entropy: Callable[[int], bytes],
-        now_us: Callable[[], int],
+        self, workflow: Workflow[Any, Any], machine: Machine, run: Run, services: RunServices
     ) -> None:
-        facts = machine.facts
         self.machine = machine
         machine.locate = call_site
         self.ending: Ending | None = None
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
-        self.run_log = RunLog(f"{facts.workflow_id}/{facts.ordinal}", self._is_mute)
-        self.said = self.run_log.lines
+        self.said: list[tuple[int, str]] = []
         """Log lines since the last `take_said`: one list, looked at after every turn."""
         self._workflow = workflow
-        self._input = input_payload
-        self.search = Described(self, attributes)
-        self._begin_next = partial(begin_next, self.search)
-        self._stage = stage
+        self._run = run
+        self._services = services
         self.continued_at: str | None = None
-        self._unseen = continuation.Unseen(self.run_log.error)
-        self.draws = Draws(self, entropy, now_us)
         self.pending: dict[int, AnyOp] = {}
         """Operations without an outcome, by position."""
         self.called: list[AnyOp] = []
@@ -89,22 +120,57 @@ class Activation:
         self._main: Any = None
         # Empty: what the application's context holds differs between the first life and a replay.
         self._variables = VarContext()
-        self.queries = Queries(self.loop, self._variables)
+        self._parts: tuple[_Part, ...] = ()
+
+    # ------------------------------------------------------------ made on first use
+
+    @cached_property
+    def run_log(self) -> RunLog:
+        """The logger of the run."""
+        return self._keep(RunLog(self._run.key, self._is_mute, self.said))
+
+    @cached_property
+    def search(self) -> Described:
+        """The search attributes of the run, as far as its code has come."""
+        return self._keep(Described(self, self._run.facts().attributes))
+
+    @cached_property
+    def draws(self) -> Draws:
+        """The run's source of time and random values."""
+        return self._keep(Draws(self, self._services.entropy, self._services.now_us))
+
+    @cached_property
+    def queries(self) -> Queries:
+        """The query handlers of the run."""
+        return self._keep(Queries(self.loop, self._variables))
+
+    @cached_property
+    def _unseen(self) -> continuation.Unseen:
+        return continuation.Unseen(self.run_log.error)
+
+    def _keep(self, part: Part) -> Part:
+        """Have a part closed when the run leaves memory; at once if it has left."""
+        if self.loop.host is GONE:
+            part.close()
+        else:
+            self._parts += (part,)
+        return part
 
     # ------------------------------------------------------------ driven by the engine
 
-    def begin(self) -> None:
+    def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
         try:
-            args, kwargs = self._workflow.signature.decode_call(self._input)
+            args, kwargs = self._workflow.signature.decode_call(input_payload)
         except DecodeError as error:
             self.machine.mismatch = error
             return
         coroutine = self._workflow.fn(Context(self, identity), *args, **kwargs)
         self._main = self.loop.create_task(coroutine, name=facts.workflow, context=self._variables)
-        self._turn()
+        self.loop.turn()
+        self._after_turn()
 
     def deliver(self, arrival: Arrival) -> None:
         """Hand over one outcome and run the code until it waits again."""
@@ -123,7 +189,10 @@ class Activation:
             set_result(op, value)
         elif not self._arrive(op, arrival):
             return
-        self._turn()
+        loop = self.loop
+        loop.turn()
+        if self._main.done() or loop.errors or self.continued_at is not None:
+            self._after_turn()
 
     def _arrive(self, op: AnyOp, arrival: Arrival) -> bool:
         """Settle an operation from its record; False when the record does not fit the code."""
@@ -137,8 +206,8 @@ class Activation:
             return False
         return True
 
-    def _turn(self) -> None:
-        self.loop.turn()
+    def _after_turn(self) -> None:
+        """See whether the code has ended or is stuck, and log the errors that nobody awaits."""
         if self._main.done() and self.ending is None:
             self._end(self._main)
         if self.continued_at is not None and self.ending is None:
@@ -149,10 +218,10 @@ class Activation:
 
     def _end(self, main: Any) -> None:
         """The main task is done: what the run's last record will say."""
-        if not is_over(main, self._workflow, self.loop):
+        error = error_of(main)
+        if self.loop.has_asyncgens and not is_over(error, self._workflow, self.loop):
             return
         self.loop.forget_done()
-        error = error_of(main)
         if error is None:
             try:
                 self.ending = self._returned(main.result())
@@ -170,7 +239,7 @@ class Activation:
         if (site := self.continued_at) is not None:
             return continuation.ending_of(value, site, self._unseen)
         payload = self._workflow.signature.result_codec.encode(value)
-        return Ending(Status.COMPLETED, payload, Called("returned", ""))
+        return Ending(Status.COMPLETED, payload, _RETURNED)
 
     def rest(self) -> Called:
         """Say what the code does now: waits for what, returned, or raised what."""
@@ -183,7 +252,9 @@ class Activation:
 
     def take_said(self) -> list[tuple[int, str]]:
         """Return what was said, and forget it."""
-        return self.run_log.take()
+        said = self.said.copy()
+        self.said.clear()
+        return said
 
     def query(self, name: str, payload: bytes) -> bytes:
         """Answer a query from the code's present state."""
@@ -196,16 +267,14 @@ class Activation:
 
     def evict(self) -> list[str]:
         """Unwind the code without running any of its effects; return names that refused."""
-        self.queries.clear()
-        if self.loop.is_running():
+        if _get_running_loop() is self.loop:
             # The run's own turn has just ended and left its loop current for the next one.
             _set_running_loop(None)
         refused = self.loop.evict()
         # Nothing of an evicted run may keep the rest of it alive until a cycle is collected.
         self.loop.host = GONE
-        self.run_log.close()
-        self.draws.close()
-        self.search.close()
+        for part in self._parts:
+            part.close()
         self._main = None
         self.pending.clear()
         self.called.clear()
@@ -305,7 +374,7 @@ class Activation:
         if recorded is None:
             outcome, failure = Outcome.VALUE, b""
             try:
-                self._stage(position, target_id, name, payload)
+                self._services.stage(self._run, position, target_id, name, payload)
             except FuseeError as error:
                 outcome, failure = Outcome.FAILURE, encode_failure(error)
             recorded = Completed(position, outcome, self.machine.now_us, failure)
@@ -322,7 +391,7 @@ class Activation:
         """Return what the code has to return for the run to continue as a new one."""
         self._check_may_call("continue_as_new")
         continuation.check_nothing_pending(self.pending.values())
-        start = self._begin_next(args, kwargs, version)
+        start = self._services.begin_next(self._run, self.search, args, kwargs, version)
         site = self.continued_at = self._unseen.site = self.machine.locate()
         return continuation.Continuation(start, site, self.run_log.error)
 
@@ -350,9 +419,9 @@ class Activation:
 
     def _schedule(self, op: OpKind, name: str, data: bytes, due_us: int, flags: int = 0) -> int:
         machine = self.machine
+        # A query handler runs between turns, so it fails the first test.
         if (
             self.loop.turning_in != get_ident()
-            or self.queries.answering
             or self.loop.evicting
             or machine.mismatch is not None
         ):

@@ -22,7 +22,6 @@ from fusee.record.recorded import repr_of
 if TYPE_CHECKING:
     from fusee.journal.machine import Machine
     from fusee.record.kinds import Started
-    from fusee.sdk.search import Described
 
 
 class Continuation:
@@ -44,16 +43,6 @@ class Continuation:
     def was_returned(self) -> None:
         """It has reached its end, and may be forgotten."""
         self._say = None
-
-
-BeginNext = Callable[
-    ["Described", tuple[Any, ...], dict[str, Any], str | None], Callable[[], "Started"]
-]
-"""Encodes the arguments for a version, and returns `Continuation.start`. Raises what does not fit.
-
-It must not refer to the code of the run, which refers to it: what does is left to the garbage
-collector, which took a third of a busy engine's time.
-"""
 
 
 def _not_returned(site: str) -> str:

@@ -26,12 +26,11 @@ def error_of(main: Any) -> BaseException | None:
     return error
 
 
-def is_over(main: Any, workflow: Workflow[Any, Any], loop: WorkflowLoop) -> bool:
-    """Whether the code of an ended main task has nothing to close any more.
+def is_over(error: BaseException | None, workflow: Workflow[Any, Any], loop: WorkflowLoop) -> bool:
+    """Whether code has nothing left to close after its main task ended, by `error` if any.
 
     A run that is to be held closes nothing: mended code goes on before the error.
     """
-    error = error_of(main)
     if error is not None and (isinstance(error, Evicted) or workflow.hold_reason(error)):
         return True
     return not loop.closes_asyncgens()

@@ -44,7 +44,7 @@ class Queries:
             raise TypeError(f"the handler of {query!r} is async; a query answers at once: use def")
         self._handlers[query.name] = (query, handler)
 
-    def clear(self) -> None:
+    def close(self) -> None:
         """Forget all handlers: the code they belong to is gone."""
         self._handlers.clear()
 

@@ -26,20 +26,17 @@ class RunLog:
 
     __slots__ = ("_mute", "_run_key", "lines")
 
-    def __init__(self, run_key: str, mute: Callable[[], bool]) -> None:
+    def __init__(
+        self, run_key: str, mute: Callable[[], bool], lines: list[tuple[int, str]]
+    ) -> None:
+        """Lines are appended to `lines`, where the engine takes them."""
         self._run_key = run_key
         self._mute = mute
-        self.lines: list[tuple[int, str]] = []
+        self.lines = lines
 
     def close(self) -> None:
         """The run has left memory: mute for good."""
         self._mute = _always
-
-    def take(self) -> list[tuple[int, str]]:
-        """Return the lines written since the last take."""
-        lines = self.lines.copy()
-        self.lines.clear()
-        return lines
 
     def unheard(self, contexts: Iterable[dict[str, Any]]) -> None:
         """Write down errors that nobody awaited, as event loops tell of them.

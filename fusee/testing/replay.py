@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.embed.assembly import assemble_memory
-from fusee.embed.programs import Registry, loader
+from fusee.embed.programs import Loader, Registry
 from fusee.engine.core import Core
 from fusee.engine.listing import NO_CODE
 from fusee.engine.messages import view_of
@@ -77,9 +77,9 @@ class Replay:
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]], table: RunTable) -> None:
         self._program: Program | None = None
-        self._load = loader(
+        self._load = Loader(
             Registry(workflows), lambda: self._core, os.urandom, platform.python_version()
-        )
+        ).load
         assembly = assemble_memory(SystemClock(), _nobody)
         self._core = Core(
             assembly.node,
