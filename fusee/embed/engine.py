@@ -115,12 +115,15 @@ class Engine(EngineCalls):
         cluster: Cluster | None = None,
         health: str | bool = False,
         wait: Wait = "listening",
+        step_processes: int | None = None,
     ) -> Engine:
         """Return an engine on a directory, or on ":memory:"; enter it to open it.
 
         workflows: those that it can start, and replay.
         drain: how long closing waits for step functions, default 10 s.
         sync_threads, async_steps: how many step functions run at a time, default 32 and 1,000.
+        step_processes: how many worker processes run steps with `process=True`, default one for
+            each CPU that this process may use.
         memory_bytes: what runs may take, estimated, default 512 MiB. Above it some that wait leave,
             and come back by replay.
         journal_operations, journal_bytes: beyond them a run is held, default 100,000 and 256 MiB.
@@ -139,7 +142,7 @@ class Engine(EngineCalls):
         `AcknowledgedDataLost`, and OSError where an address is taken.
         """
         check_settings(sync_threads, async_steps, on_stop, wait)
-        around = surroundings_of(memory_bytes, journal_operations, journal_bytes)
+        around = surroundings_of(memory_bytes, journal_operations, journal_bytes, step_processes)
         opening = Opening()
         return Engine(
             _assemble(os.fspath(path), cluster, around, opening), Registry(workflows),
