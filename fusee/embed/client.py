@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from fusee.engine.listing import Found, RunCount, Wanted
     from fusee.record.payload import Codec
     from fusee.sdk.retry import Duration
+    from fusee.wire.calls import StepOutcome
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -239,6 +240,19 @@ class Client:
         if not deleted.was_there:
             await self._confirmed()
         return deleted
+
+    async def accept_outcomes(self, outcomes: list[StepOutcome]) -> None:
+        """Record what functions of an earlier primary have finished, where it is still wanted.
+
+        Returns once that is durable, so that the sender may forget the outcomes.
+        """
+        # Loaded here: an engine that is alone has no earlier primary.
+        from fusee.engine.outcome_transfer import accept
+
+        await self._admit()
+        self._guarded(accept, self.core, outcomes)
+        await self.committed(self.core.log.appended)
+        await self._confirmed()  # A primary that is itself deposed may not know these steps.
 
     async def query(
         self, workflow_id: str, ordinal: int | None, name: str, payload: bytes

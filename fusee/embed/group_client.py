@@ -45,6 +45,7 @@ from fusee.wire.calls import (
     Forget,
     More,
     Newest,
+    Outcomes,
     Part,
     Query,
     Result,
@@ -66,7 +67,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Started
     from fusee.record.payload import Codec
     from fusee.sdk.retry import Duration
-    from fusee.wire.calls import Asked, CallTransport, Said
+    from fusee.wire.calls import Asked, CallTransport, Said, StepOutcome
 
 
 class Led(msgspec.Struct, frozen=True):
@@ -217,6 +218,13 @@ class GroupClient:
             lambda: self._here.delete(workflow_id, ordinal),
             deleted_of,
             identity=f"{workflow_id}/{ordinal}",
+        )
+
+    async def forward_outcomes(self, outcomes: list[StepOutcome]) -> None:
+        """Offer step outcomes to the primary, however long it takes until there is one."""
+        here = partial(self._here.accept_outcomes, outcomes)
+        await self._carrier.carry(
+            Outcomes(outcomes), here, lambda _: None, wait_s=None, has_waited=True
         )
 
     async def query(

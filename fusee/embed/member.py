@@ -9,6 +9,7 @@ from fusee.base.errors import NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.embed.group_client import GroupClient
 from fusee.embed.handover import Handover
+from fusee.embed.outcome_forwarder import OutcomeForwarder
 from fusee.embed.serving import Serving
 from fusee.engine.roles import Roles
 from fusee.sdk.logs import logger
@@ -47,6 +48,7 @@ class Member:
     ) -> None:
         self.roles = Roles(here.core, membership.log, membership.fold)
         self._here = here
+        self._runner = runner
         self._wake = wake
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
@@ -62,13 +64,17 @@ class Member:
         )
         self.client = GroupClient(here, self.roles, membership.calls, serving, loop, check_usable)
         self.handover = Handover(here, self.roles, membership.log, runner, loop, clock)
+        self.forwarder = OutcomeForwarder(here.core, self.roles, self.client.forward_outcomes, loop)
+        if membership.measure_lag is not None:
+            runner.admit_by_lag(membership.measure_lag)
         membership.on_handover(self.handover.asked)
         membership.log.follow(self.change_role, lambda op: wake())
 
     def change_role(self, role: Leading | Following) -> None:
         """The replica follows or leads. Called in order with the commits."""
         has_led, was_replaced = self.roles.leads, self.roles.is_replaced
-        self.roles.change(role)
+        running = [attempt for attempt in self._runner.running if not attempt.is_lost]
+        ended = self.roles.change(role)
         if self.roles.is_replaced and not was_replaced:
             LOGGER.warning(
                 "this replica was replaced: its calls fail, and the others will refuse it. Once"
@@ -76,6 +82,7 @@ class Member:
             )
         if has_led:
             self._here.lose(self._not_primary())
+            self.forwarder.deposed(ended, running)
         self.client.role_changed()
         self._wake()
 
@@ -94,6 +101,7 @@ class Member:
             self._damaged = index
             LOGGER.error("this replica waits for the run store of another one: %s", error)
         if self.roles.leads:
+            self.forwarder.deliver()
             self.client.role_changed()
 
     def steps_back(self) -> bool:
@@ -110,6 +118,7 @@ class Member:
     def stop(self, error: EngineStopped) -> None:
         """The engine has stopped: every waiter hears it."""
         self.handover.stop()
+        self.forwarder.stop()
         self.client.stop(error)
 
     def _not_primary(self) -> NotPrimary:

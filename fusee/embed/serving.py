@@ -43,6 +43,7 @@ from fusee.wire.calls import (
     Delete,
     Elsewhere,
     Newest,
+    Outcomes,
     Part,
     Query,
     Refused,
@@ -224,6 +225,9 @@ class Serving:
                 return Value(_encode(await here.runs(Wanted(query, limit, cursor, keys))))
             case Count(query, keys):
                 return Value(_encode(await here.count(Wanted(query, keys=keys))))
+            case Outcomes(outcomes):
+                await here.accept_outcomes(outcomes)
+                return Value(b"")
             case Unread(text):
                 raise EngineError(
                     f"the primary, replica {self._replica} of release {self._version}, does not"

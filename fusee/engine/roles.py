@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
 from fusee.engine.commitlog import Leading
+from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.returning import Returning
 from fusee.engine.run import Run
 from fusee.engine.steps import keep_arrived
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.index import RunIndex
     from fusee.engine.recovery import Recovery
+    from fusee.wire.calls import StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
 """How much one look folds: some milliseconds of the application's loop."""
@@ -89,16 +91,18 @@ class Roles:
             if run.is_open:
                 keep_arrived(self._core, run)
 
-    def change(self, role: Leading | Following) -> None:
-        """Take up a role. What has to be undone is undone when this returns."""
+    def change(self, role: Leading | Following) -> list[StepOutcome]:
+        """Take up a role. What has to be undone is undone when this returns.
+
+        Where a reign ends, return the outcomes of finished functions that it did not commit.
+        """
         if isinstance(role, Leading):
             assert not self.leads, "one reign ends before the next begins"
             self._awaited, self.primary = role, None
-            return
+            return []
         self._awaited, self.is_replaced = None, role.is_replaced
         self.primary = None if role.is_replaced else role.primary
-        if self.leads:
-            self._lose()
+        return self._lose() if self.leads else []
 
     def look(self, *, is_slowed: bool = False) -> bool:
         """Fold what is committed, a bounded piece of it; return whether to look again soon.
@@ -165,7 +169,7 @@ class Roles:
         dues.end()
         core.waking.go_on()
 
-    def _lose(self) -> None:
+    def _lose(self) -> list[StepOutcome]:
         """Another replica leads: what is undecided has never been, and nothing of it runs."""
         core = self._core
         self.leads = self.is_leaving = False
@@ -174,6 +178,8 @@ class Roles:
         core.waking = None
         core.timers.clear()  # One by one would take as long as all else here.
         core.parking.end()
+        undecided = self._log.take_undecided()
+        uncommitted = collect_uncommitted(core, undecided)
         in_memory = [run for run in core.table.in_memory() if isinstance(run, Run)]
         for run in [*in_memory, *core.ready]:  # Copies that are only asked are in no table.
             _leave_memory(core, run)
@@ -181,18 +187,20 @@ class Roles:
         core.ready.clear()
         core.starting.clear()
         core.steps.cut_off()
-        take_back(core.table, self._log.take_undecided())
+        take_back(core.table, undecided)
         for run in core.table.open_runs():
             run.parked_op = min(run.parked_op, self._log.committed_op)
         self._fold.op = self._log.committed_op
         self._dues.begin(core.table.open_runs())
+        return transferable(uncommitted)
 
 
 def _leave_memory(core: Core, run: Run) -> None:
     """Leave of a run what its committed records say, and nothing that rests on this reign."""
     run.timers.clear()
     core.detach(run)
-    run.in_flight = {}  # Whatever these attempts still report is nobody's now (LD-3).
+    run.in_flight = {}  # Whatever these attempts still report is not recorded here (LD-3).
+    run.interrupted = None
     run.queries.clear()
     run.held = None
     run.queued = run.viewing = False

@@ -20,7 +20,10 @@ from typing import TYPE_CHECKING, Annotated, Literal, Protocol
 import msgspec
 from msgspec import Meta
 
+from fusee.base.checksum import HASH_SIZE
+from fusee.base.durations import LATEST_US
 from fusee.base.limits import (
+    FORWARDED_OUTCOMES_MAX,
     ID_BYTES_MAX,
     NAME_BYTES_MAX,
     ORDINAL_MAX,
@@ -37,6 +40,7 @@ Name = Annotated[str, Meta(max_length=NAME_BYTES_MAX)]
 Payload = Annotated[bytes, Meta(max_length=PAYLOAD_BYTES_MAX)]
 Ordinal = Annotated[int, Meta(ge=1, le=ORDINAL_MAX)]
 Number = Annotated[int, Meta(ge=1, le=2**53)]
+DurationUs = Annotated[int, Meta(ge=0, le=LATEST_US)]
 
 
 class Words(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -124,13 +128,47 @@ class Count(Words, frozen=True, tag="count"):
     keys: dict[str, int] = {}
 
 
+class StepAttempt(Words, frozen=True):
+    """Names one attempt of a step: its key, its number, and a digest of its name and input."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    position: Number
+    attempt: Number
+    input_digest: Annotated[bytes, Meta(min_length=HASH_SIZE, max_length=HASH_SIZE)]
+
+
+class NextAttempt(Words, frozen=True):
+    """The retry policy's decision to try again."""
+
+    delay_us: DurationUs
+    elapsed_us: DurationUs
+    """From the start of the first attempt to this failure; `Retry(within=)` counts it."""
+
+
+class StepOutcome(Words, frozen=True):
+    """What the function of an attempt returned or raised."""
+
+    step: StepAttempt
+    is_failure: bool
+    payload: Payload
+    retry: NextAttempt | None = None
+    """Set for a failure that another attempt is to follow."""
+
+
+class Outcomes(Words, frozen=True, tag="outcomes"):
+    """Record what functions of an earlier primary have finished. Needs format level 2 (K-4)."""
+
+    outcomes: Annotated[list[StepOutcome], Meta(max_length=FORWARDED_OUTCOMES_MAX)]
+
+
 class Unread(Words, frozen=True, tag="unread"):
     """What this release cannot read, and why. Never said: see `unread`."""
 
     text: str
 
 
-Asked = Start | Signal | Query | Delete | Result | Show | Newest | Runs | Count
+Asked = Start | Signal | Query | Delete | Result | Show | Newest | Runs | Count | Outcomes
 
 
 class Call(Words, frozen=True, tag="call"):

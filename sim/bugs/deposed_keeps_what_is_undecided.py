@@ -1,6 +1,6 @@
 DESCRIPTION = "A deposed primary forgets which groups are undecided, and leaves them in its runs."
 MODULE = "fusee.engine.roles"
-FRAGMENT = "        take_back(core.table, self._log.take_undecided())"
-INSTEAD = "        self._log.take_undecided()"
+FRAGMENT = "        take_back(core.table, undecided)"
+INSTEAD = ""
 LEVEL = "cluster"
 SCENARIO = "a_deposed_engine_is_as_rebuilt"

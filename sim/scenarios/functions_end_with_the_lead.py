@@ -1,4 +1,4 @@
-"""LD-3: functions of a deposed primary are asked to stop, and what they still bring is dropped."""
+"""LD-3: functions of a deposed primary are asked to stop, and what they bring then is dropped."""
 
 from __future__ import annotations
 
@@ -68,6 +68,7 @@ def play(play: RolePlay) -> None:
         while len(holder.begun) < 2:
             await play.turn()
         group.depose()
+        play.compare(one, "while its functions still run")
         play.expect(await runner.idle(STOPPED_S_MAX), True, "all functions end")
         play.expect(sorted(holder.stopped), ["task", "thread"], "asked to stop")
         play.compare(one, "after its functions have ended")

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.clock import FOREVER_NS
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import OpNumber, Reign, Ticket, View
 from fusee.embed.assembly import SEAL_SLOW_S, Assembly, Membership
 from fusee.embed.engine import Engine
@@ -62,6 +63,7 @@ class Seat:
     """One engine's place in the group: implements `GroupLog`, and what the pump asks for."""
 
     is_instant = False
+    format_level = NEWEST_LEVEL
     pressure = Pressure.NONE
     is_full = needs_seal = uncommitted = False
     batches_written = bytes_flushed = 0

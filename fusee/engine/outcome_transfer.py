@@ -1,0 +1,193 @@
+"""Step outcomes that outlive the primary whose functions produced them.
+
+A deposed primary can no longer record anything. Without a transfer its successor would run every
+finished function again, and a function that itself causes the deposition would never count.
+
+The deposed primary collects the outcomes that it could not commit (LD-6). The successor checks
+each against its own journal and records those that are still wanted (LD-7). This module holds both
+decisions; `fusee.embed.outcome_forwarder` moves the outcomes between the replicas.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from fusee.base.checksum import hash128
+from fusee.base.durations import LATEST_US
+from fusee.base.errors import RunStoreDamaged, StepCancelled
+from fusee.engine.program import Arrival
+from fusee.engine.run import Run
+from fusee.engine.steps import has_arrived, record_unseen, step_failed
+from fusee.record.failure import describe_failure
+from fusee.record.group import DELETES, decode_group, decode_records
+from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome, Scheduled
+from fusee.record.recorded import name_of_class
+from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Sequence
+
+    from fusee.engine.commitlog import AtomicGroup
+    from fusee.engine.core import Core
+
+AttemptResult = Arrival | Completed | AttemptFailed
+"""How an attempt ended, after the retry policy: the outcome of its step, or a retry."""
+Uncommitted = dict[Run, list[AttemptResult]]
+
+_STEP_CANCELLED = name_of_class(StepCancelled)
+
+
+def pending_attempts(run: Run, positions: Collection[int]) -> dict[int, StepAttempt]:
+    """Return the current attempt of each of these positions that is a step without an outcome.
+
+    The answer comes from the journal alone, so the run's code need not be in memory.
+    """
+    pending: dict[int, StepAttempt] = {}
+    wanted, first = set(positions), min(positions)
+    failures: dict[int, int] = {}
+    for group in reversed(run.groups):
+        for record in reversed(decode_records(group)):
+            if isinstance(record, Completed):
+                wanted.discard(record.position)
+            elif isinstance(record, AttemptFailed):
+                failures.setdefault(record.position, record.attempt)
+            elif isinstance(record, Scheduled):
+                position = record.position
+                if position in wanted and record.op == OpKind.STEP:
+                    attempt = failures.get(position, 0) + 1
+                    digest = hash128(record.name.encode(), b"\0", record.input)
+                    pending[position] = StepAttempt(
+                        run.workflow_id, run.ordinal, position, attempt, digest
+                    )
+                if position <= first:
+                    return pending
+    return pending
+
+
+def outcome_of(step: StepAttempt, result: AttemptResult) -> StepOutcome:
+    """Return the result of an attempt as it is sent. Times become durations: clocks differ."""
+    if not isinstance(result, AttemptFailed):
+        return StepOutcome(step, result.outcome == Outcome.FAILURE, result.payload)
+    delay_us = max(0, result.due_us - result.at_us)
+    elapsed_us = max(0, result.at_us - result.first_started_us)
+    return StepOutcome(step, True, result.failure, NextAttempt(delay_us, elapsed_us))
+
+
+# ---------------------------------------------------------------- the deposed primary
+
+
+def collect_uncommitted(core: Core, undecided: Sequence[AtomicGroup]) -> Uncommitted:
+    """Return the results that the ended reign did not commit. Call it before runs leave memory.
+
+    They are in undecided records, or still wait for a turn. Results of attempts that were asked
+    to stop are left out, because such a function may have done only a part of its work.
+    """
+    found: Uncommitted = defaultdict(list)
+    for run, result in (*_in_records(core, undecided), *_in_inboxes(core)):
+        if not _was_interrupted(run, result):
+            found[run].append(result)
+    return found
+
+
+def _in_records(
+    core: Core, undecided: Sequence[AtomicGroup]
+) -> Iterator[tuple[Run, AttemptResult]]:
+    for atomic in undecided:
+        for _, encoded in atomic:
+            group = decode_group(encoded)
+            if group.marks & DELETES:
+                continue
+            run = core.table.find(group.workflow_id, group.ordinal)
+            assert isinstance(run, Run), "a run stays whole until its end is committed"
+            for record in decode_records(bytes(group.records)):
+                if isinstance(record, Completed | AttemptFailed):
+                    yield run, record
+
+
+def _in_inboxes(core: Core) -> Iterator[tuple[Run, AttemptResult]]:
+    for run in dict.fromkeys(core.ready):  # A run with something in its inbox is ready.
+        for item in run.inbox:
+            if isinstance(item, Arrival) and not item.recorded:
+                yield run, item
+
+
+def _was_interrupted(run: Run, result: AttemptResult) -> bool:
+    if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:
+        return True
+    # The engine itself writes this failure for a step that was cancelled while no function ran.
+    is_failure = not isinstance(result, AttemptFailed) and result.outcome == Outcome.FAILURE
+    return is_failure and describe_failure(result.payload)[0] == _STEP_CANCELLED
+
+
+def transferable(uncommitted: Uncommitted) -> list[StepOutcome]:
+    """Return the outcomes to send. Call it once the undecided groups are taken back.
+
+    The journals then hold committed records only. That leaves out a read-only step whose own
+    *scheduled* record was undecided: the successor may reach its position by another way.
+    """
+    outcomes: list[StepOutcome] = []
+    for run, results in uncommitted.items():
+        pending = pending_attempts(run, [result.position for result in results])
+        for result in results:
+            step = pending.get(result.position)
+            if step is not None and step.attempt == result.attempt:
+                outcomes.append(outcome_of(step, result))
+    return outcomes
+
+
+# ---------------------------------------------------------------- the successor
+
+
+def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
+    """Record the outcomes that are still wanted, and ignore the others. The engine must lead."""
+    by_run: dict[tuple[str, int], list[StepOutcome]] = defaultdict(list)
+    for outcome in outcomes:
+        by_run[outcome.step.workflow_id, outcome.step.ordinal].append(outcome)
+    for (workflow_id, ordinal), offered in by_run.items():
+        try:
+            run = core.table.find(workflow_id, ordinal)
+        except RunStoreDamaged:
+            continue  # It is reported when the run itself is woken or asked for.
+        if not isinstance(run, Run) or not run.is_open:
+            continue
+        pending = pending_attempts(run, [outcome.step.position for outcome in offered])
+        for outcome in offered:
+            position = outcome.step.position
+            if pending.get(position) == outcome.step and _is_awaited(run, position):
+                del pending[position]
+                _record(core, run, outcome)
+
+
+def _is_awaited(run: Run, position: int) -> bool:
+    """Whether memory agrees with the journal that the step has no outcome (J-10)."""
+    if has_arrived(run, position):
+        return False
+    program = run.program
+    # Cancelling a read-only step leaves no record.
+    return program is None or program.machine.replaying or position in program.pending
+
+
+def _record(core: Core, run: Run, outcome: StepOutcome) -> None:
+    """Record an outcome as if this engine's own function had brought it, and stop that function."""
+    position, attempt = outcome.step.position, outcome.step.attempt
+    own_copy = run.in_flight.pop(position, None)
+    is_live = run.program is not None and not run.program.machine.replaying
+    if is_live and own_copy is None and position not in run.timers:
+        # The start of the own copy waits at the gate, and only unloading the code withdraws it.
+        core.reload(run)
+    core.disarm_timer(run, position)
+    if outcome.retry is None:
+        kind = Outcome.FAILURE if outcome.is_failure else Outcome.VALUE
+        record_unseen(core, run, Arrival(position, kind, outcome.payload, attempt=attempt))
+    else:
+        now_us = core.log.now_us()
+        due_us = min(now_us + outcome.retry.delay_us, LATEST_US)
+        first_us = now_us - outcome.retry.elapsed_us
+        failed = AttemptFailed(position, attempt, now_us, outcome.payload, due_us, first_us)
+        run.in_flight[position] = outcome
+        step_failed(core, run, outcome, failed)
+    if own_copy is not None:
+        core.steps.cancel(own_copy)
+    if run.held is None:
+        core.queue(run)

@@ -1,0 +1,8 @@
+DESCRIPTION = "An outcome that follows an undecided cancellation is sent on (LD-6)."
+MODULE = "fusee.engine.outcome_transfer"
+FRAGMENT = (
+    "    if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:"
+)
+INSTEAD = "    if False:"
+LEVEL = "cluster"
+SCENARIO = "partial_work_never_counts"

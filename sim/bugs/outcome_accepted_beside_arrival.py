@@ -1,0 +1,6 @@
+DESCRIPTION = "A primary accepts an outcome beside one that waits for its turn (J-10)."
+MODULE = "fusee.engine.outcome_transfer"
+FRAGMENT = "    if has_arrived(run, position):"
+INSTEAD = "    if False:"
+LEVEL = "cluster"
+SCENARIO = "forwarded_outcomes_count_once"

@@ -1,0 +1,6 @@
+DESCRIPTION = "A primary accepts an outcome without a look at its input digest (LD-7)."
+MODULE = "fusee.engine.outcome_transfer"
+FRAGMENT = "pending.get(position) == outcome.step and"
+INSTEAD = "position in pending and pending[position].attempt == outcome.step.attempt and"
+LEVEL = "cluster"
+SCENARIO = "forwarded_outcomes_count_once"

@@ -1,0 +1,6 @@
+DESCRIPTION = "A new primary runs again what it finished in an earlier reign (LD-8)."
+MODULE = "fusee.embed.member"
+FRAGMENT = "            self.forwarder.deliver()\n"
+INSTEAD = ""
+LEVEL = "cluster"
+SCENARIO = "finished_work_counts"

@@ -1,0 +1,6 @@
+DESCRIPTION = "A function that returns because it was asked to stop counts (LD-6)."
+MODULE = "fusee.io.attempt"
+FRAGMENT = "        self.saw_stop = True\n        return True"
+INSTEAD = "        return True"
+LEVEL = "cluster"
+SCENARIO = "partial_work_never_counts"
