@@ -35,9 +35,8 @@ class DecidedBatches:
 
     def take(self, tail: LogTail, above_op: int, until_op: int) -> None:
         """Keep what has been decided of a log, as far as its bodies are in memory."""
-        for op in range(max(above_op, tail.base.op) + 1, until_op + 1):
-            entry = tail.get(op)
-            if entry is not None and entry.batch is not None:
+        for entry in tail.after(max(above_op, tail.base.op)):
+            if entry.op <= until_op and entry.batch is not None:
                 self.add(entry.batch)
 
     def add(self, batch: Batch) -> None:

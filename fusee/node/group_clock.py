@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee")
-LOOKS_MIN = 200
-"""So many ticks, a second, a clock has to be apart: a report that was long on its way looks so."""
+APART_NS_MIN = 1_000_000_000
+"""So long a clock has to be apart: a report that was long on its way looks so for a moment."""
 
 
 def look_at(clock: Clock, state: ReplicaState) -> None:
@@ -45,20 +45,22 @@ class ClockWatch:
 
     def __init__(self, state: ReplicaState) -> None:
         self._state = state
-        self._looks: dict[int, int] = {}
-        """How often a clock was found apart in a row."""
+        self._apart_since_ns: dict[int, int] = {}
+        self._warned: set[int] = set()
 
-    def look(self) -> None:
+    def look(self, now_ns: int) -> None:
         """Called with every tick."""
         state = self._state
         if not (state.is_normal and state.is_primary):
             return
         for slot, apart_us in ahead_us(state).items():
             if abs(apart_us) <= APART_US_MAX:
-                self._looks.pop(slot, None)
+                self._apart_since_ns.pop(slot, None)
+                self._warned.discard(slot)
                 continue
-            looks = self._looks[slot] = self._looks.get(slot, 0) + 1
-            if looks == LOOKS_MIN:
+            since_ns = self._apart_since_ns.setdefault(slot, now_ns)
+            if now_ns - since_ns >= APART_NS_MIN and slot not in self._warned:
+                self._warned.add(slot)
                 LOGGER.warning(
                     "the clock of replica %s is %.1f s %s those of its group: set it right, or its"
                     " time does not count there",

@@ -8,6 +8,9 @@
 A plain object: one input after the other, none of which waits or raises. What fails stops the
 node for good, once (GN-5, SD-6). Everything belongs to the thread that owns the log, but for
 what says "any thread". Rules: docs/internals/node.md.
+
+After a routine input (N-16) the node only sends, writes and publishes commits. After any other
+input it takes a full look at role, members, store and timers.
 """
 
 from __future__ import annotations
@@ -31,6 +34,7 @@ from fusee.node.passing import Passing
 from fusee.node.scrubbing import Scrubbing
 from fusee.node.sealing import Sealing
 from fusee.node.watched import Watched
+from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
 from fusee.vr.ready import Ready
 from fusee.vr.replica import Replica
@@ -56,6 +60,10 @@ BATCHES_AHEAD = 2
 """So many batches are on their way; what is appended meanwhile shares the next one (N-10)."""
 LOAD_BYTES_MAX = 1 << 20
 """So much the engine gets from the disk at a time: the node's thread has other things to do."""
+ANNOUNCE_NS = 4_000_000
+"""When no batch has followed for so long, a primary announces the last commit by a heartbeat."""
+FOLD_NS = 10_000_000
+"""While batches keep coming, a backup hands the commits to its engine so often (GN-13)."""
 NOBODY_ACTS = (Reign(-1), 0)
 
 
@@ -70,7 +78,12 @@ class GroupNode:
         storage: GroupStorage,
         clock: Clock,
         publish: Callable[[News], None],
+        set_alarm: Callable[[int], None] = lambda due_ns: None,
     ) -> None:
+        """`set_alarm` asks for a call of `on_alarm` by a monotonic time, at the latest.
+
+        A driver may instead call `on_tick` every few milliseconds.
+        """
         self.may_act: tuple[Reign, int] = NOBODY_ACTS
         """Any thread: a reign, and until when its primary has proof of a quorum (GN-4)."""
         self.decided = DecidedBatches()
@@ -85,6 +98,9 @@ class GroupNode:
         self._storage = storage
         self._clock = clock
         self._publish = publish
+        self._set_alarm = set_alarm
+        self._pause_ns = FOLD_NS
+        """A gap of this length between two writes ends a flow of batches."""
         self._tickets = Tickets()
         self._now_us = 0
         self._ended: deque[Duty] = deque()
@@ -135,18 +151,32 @@ class GroupNode:
         """Something on this thread has raised."""
         self.stop(error)
 
+    def on_alarm(self, late_ns: int) -> bool:
+        """The alarm has rung, `late_ns` later than it was set for. Return whether it was a tick.
+
+        While batches flow they carry the commits, so the node ticks only once a heartbeat (GN-14).
+        """
+        state, now_ns = self.replica.state, self._clock.monotonic_ns()
+        tick_ns = min(self._sealing.wrote_ns + self._pause_ns, state.beat_ns + heartbeat_ns(state))
+        if now_ns >= tick_ns or not state.is_steady:
+            self.on_tick(late_ns)
+            return True
+        self._lag.add(late_ns, now_ns)
+        self._set_alarm(tick_ns)
+        if self._next.leading is None:
+            self._handle(Cause.OTHERS, self._release_commits)
+        return False
+
     def on_tick(self, late_ns: int = 0) -> None:
-        """Time has passed. Called about every half heartbeat, behind every ready socket (GN-6).
+        """Time has passed, and every ready socket has been read (GN-6).
 
         `late_ns` is by how much the thread has woken later than it meant to.
         """
         state = self.replica.state
-        self._lag.add(late_ns, self._clock.monotonic_ns())
-        state.lag_ns = self._lag.p999_ns
-        look_at(self._clock, state)
         cause = Cause.NO_QUORUM if state.is_primary and state.is_normal else Cause.SILENCE
-        self._handle(cause, partial(self.replica.on_tick, late_ns=late_ns))
-        self._handle(cause, self._look_at_log)
+        self._handle(cause, self._tick, late_ns)
+        if self._clock.monotonic_ns() >= self._scrubbing.due_ns:
+            self._handle(cause, self._scrubbing.look)
         if self._asked:
             self.confirm(self._asked)
         if self._wanted is not None:
@@ -170,7 +200,7 @@ class GroupNode:
 
     def mark(self, now_us: int) -> None:
         """Mark the log, once this node leads (C-1)."""
-        self._wants_mark, self._now_us = True, max(self._now_us, now_us)
+        self._handle(Cause.OTHERS, self._want_mark, now_us)
 
     def on_store(self, outcome: StoreOutcome) -> None:
         """The run store has come to a mark, or has done what was asked of it."""
@@ -223,20 +253,15 @@ class GroupNode:
 
     def _go_on(self) -> None:
         """Handle what ended meanwhile, order what waits, then say what is new."""
-        replica = self.replica
+        replica, state = self.replica, self.replica.state
         while self.news.stopped is None:
             if self._ended:
-                done = replica.on_done(self._ended.popleft(), self._clock.monotonic_ns())
-                self._carry_out(done, Cause.OTHERS)
-            elif (slot := self.passing.take_target()) is not None:
-                self._carry_out(replica.hand_over(slot, self._clock.monotonic_ns()), Cause.HANDOVER)
-            elif replica.may_end_epoch(self._clock.monotonic_ns()):
-                self._carry_out(replica.end_epoch(self._now_us)[1], Cause.OPERATOR)
-            elif self._wants_mark and self._next.leading and replica.can_propose:
-                self._wants_mark = False
-                self._carry_out(replica.mark(self._now_us)[1], Cause.OTHERS)
-            elif self._may_order():
-                sections = self._tickets.take(OpNumber(replica.state.head_op + 1))
+                ready = replica.on_done(self._ended.popleft(), self._clock.monotonic_ns())
+                self._carry_out(ready, Cause.OTHERS)
+            elif not state.is_steady and self._begin_pending():
+                continue
+            elif self._tickets.waiting and self._may_order():
+                sections = self._tickets.take(OpNumber(state.head_op + 1))
                 self._carry_out(replica.propose(sections, self._now_us)[1], Cause.OTHERS)
             elif self._next is not self.news:
                 self.news = self._next
@@ -244,15 +269,45 @@ class GroupNode:
             else:
                 return
 
+    def _begin_pending(self) -> bool:
+        """Begin a handover, the end of the epoch or a mark, if one can; return whether one did."""
+        replica, now_ns = self.replica, self._clock.monotonic_ns()
+        if (slot := self.passing.take_target()) is not None:
+            self._carry_out(replica.hand_over(slot, now_ns), Cause.HANDOVER)
+        elif replica.may_end_epoch(now_ns):
+            self._carry_out(replica.end_epoch(self._now_us)[1], Cause.OPERATOR)
+        elif self._wants_mark and self._next.leading and replica.can_propose:
+            self._wants_mark = False
+            self._carry_out(replica.mark(self._now_us)[1], Cause.OTHERS)
+        else:
+            return False
+        return True
+
     def _carry_out(self, ready: Ready, cause: Cause) -> None:
         """Do what the replica owes: messages first, then what changes the disk (N-1)."""
-        self._look(cause)
+        leading = self._next.leading
+        if not ready.is_routine:
+            self._look(cause)
+        elif leading is not None and self.replica.state.commit_op > self._next.decided_op:
+            self._take_decided(leading)
         for slot, message in ready.messages:
             self._transport.send(slot, message)
+        if not ready.is_routine:
+            self._carry_out_rest(ready, cause)
+        elif ready.write is not None:
+            self._submit(ready.write)
+
+    def _submit(self, duty: Duty) -> None:
+        """Begin a write, and have the alarm ring if no other one follows soon."""
+        if self.news.stopped is None:
+            now_ns = self._sealing.wrote_ns = self._clock.monotonic_ns()
+            self._set_alarm(now_ns + self._pause_ns)
+            self._storage.submit(duty, partial(self._done, duty))
+
+    def _carry_out_rest(self, ready: Ready, cause: Cause) -> None:
+        """Do all but the messages of an input that was not routine, and plan the next tick."""
         for duty in ready.duties:
-            if self.news.stopped is None:
-                self._sealing.wrote_ns = self._clock.monotonic_ns()
-                self._storage.submit(duty, partial(self._done, duty))
+            self._submit(duty)
         if ready.fault:
             self.stop(MemberBarred(ready.fault))
         self._look_at_members()
@@ -263,6 +318,8 @@ class GroupNode:
             self._carry_out(self.replica.on_read(asked, found, self._clock.monotonic_ns()), cause)
         if ready.confirmed:
             self._next = replace(self._next, confirmed=max(ready.confirmed))
+        tick_ns = next_tick_ns(self.replica.state, self._clock.monotonic_ns())
+        self._set_alarm(min(tick_ns, self._sealing.due_ns))
 
     def _look_at_members(self) -> None:
         """What was sent until now was meant for the members of the last table."""
@@ -284,8 +341,7 @@ class GroupNode:
     def _may_order(self) -> bool:
         state = self.replica.state
         return (
-            bool(self._tickets.waiting)
-            and self.passing.target is None
+            self.passing.target is None
             and state.head_op - state.commit_op < BATCHES_AHEAD
             and self.replica.can_propose
         )
@@ -297,6 +353,10 @@ class GroupNode:
         if leading is not None and leading.reign == unit.reign:
             self._now_us = max(self._now_us, unit.now_us)
             self._tickets.take_over(unit.groups, unit.size_bytes)
+        return Ready(is_routine=True)
+
+    def _want_mark(self, now_us: int, now_ns: int) -> Ready:
+        self._wants_mark, self._now_us = True, max(self._now_us, now_us)
         return Ready()
 
     def _ask(self, token: int, now_ns: int) -> Ready:
@@ -332,32 +392,54 @@ class GroupNode:
 
     # ------------------------------------------------------------ what is new
 
-    def _look_at_log(self, now_ns: int) -> Ready:
-        """Seal, scrub, and say what the own disk has by now: nothing else may come that would."""
+    def _tick(self, late_ns: int, now_ns: int) -> Ready:
+        state = self.replica.state
+        self._lag.add(late_ns, now_ns)
+        state.lag_ns = self._lag.lag_ns
+        look_at(self._clock, state)
         self._sealing.look(now_ns)
-        whole_op = OpNumber(self.replica.state.whole_op)
-        if whole_op > self._next.whole_op:
-            self._next = replace(self._next, whole_op=whole_op)
-        return Ready() if self.news.stopped is not None else self._scrubbing.look(now_ns)
+        if self.news.stopped is not None:
+            return Ready()  # The seal has failed, and nothing may be sent any more (GN-5).
+        return self.replica.on_tick(now_ns, late_ns)
+
+    def _release_commits(self, now_ns: int) -> Ready:
+        """Let the engine of a backup have the commits that routine inputs have gathered."""
+        if self.replica.state.commit_op > self._next.decided_op:
+            self._take_decided(None)
+        return Ready(is_routine=True)
 
     def _look(self, cause: Cause) -> None:
-        """After each input: commits, then the role (GN-3)."""
+        """After each input that was not routine: commits, then the role (GN-3)."""
         state, leading = self.replica.state, self._next.leading
         self.watched.look(cause)
         if leading is not None:
             if state.is_normal and Reign(state.view) == leading.reign:
-                self.may_act = (leading.reign, quorum_ns(state) + state.quorum_ns)
+                self._renew_right(leading.reign)
             else:
                 self._lose()
                 leading = None
         if state.commit_op > self._next.decided_op:
             self._take_decided(leading)
+        elif state.whole_op > self._next.whole_op:
+            self._next = replace(self._next, whole_op=OpNumber(state.whole_op))
         if leading is None:
             leading = self._take_role()
         is_halted = state.has_lost_right or self.passing.target is not None
         if leading is not self._next.leading or is_halted != self._next.is_halted:
             self._next = replace(self._next, leading=leading, is_halted=is_halted)
             self.watched.is_leading = leading is not None
+            self._pause_ns = FOLD_NS if leading is None else ANNOUNCE_NS
+        is_mark_due = self._wants_mark and leading is not None
+        if is_halted or is_mark_due or self._asked or self._wanted is not None:
+            state.is_steady = False
+
+    def _renew_right(self, reign: Reign) -> None:
+        """Let the right to act follow the quorum's answers (GN-4)."""
+        state, before_ns = self.replica.state, self.may_act[1]
+        self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
+        # The clock is read last: until the line above, the engine may have seen the old right end.
+        if before_ns <= self._clock.monotonic_ns() < self.may_act[1]:
+            self._next = replace(self._next, renewals=self._next.renewals + 1)
 
     def _lose(self) -> None:
         """The reign is over: what was not committed in it is unknown, for ever (GN-2)."""

@@ -1,30 +1,31 @@
-"""How late a loop wakes: the 99.9th percentile of a minute, exactly.
+"""Measure how late the node's thread wakes: the 13th largest lag of the last minute.
 
-A minute of ticks is some 12,000 lags, of which the 13th largest is wanted. So only the largest of
-each second are kept.
+The measure is a rank and not a percentile, because a busy node wakes twenty times as often as an
+idle one. A dozen pauses a minute count for nothing at either pace.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from heapq import nlargest
+from itertools import chain
 
 SECONDS = 60
 SECOND_NS = 1_000_000_000
+IGNORED = 12
+"""So many of the largest lags of a minute do not count."""
 
 
 class LagMeter:
-    """Takes one lag a tick."""
+    """Takes one lag each time the node's alarm rings."""
 
-    __slots__ = ("_counts", "_largest", "_now", "_second_ns", "p999_ns")
+    __slots__ = ("_largest", "_now", "_second_ns", "lag_ns")
 
     def __init__(self) -> None:
-        self.p999_ns = 0
-        """Only one lag in a thousand was longer, up to the last full second."""
+        self.lag_ns = 0
+        """Only a dozen lags were longer, in the minute up to the last full second."""
         self._now: list[int] = []
         self._second_ns = 0
         self._largest: deque[list[int]] = deque(maxlen=SECONDS)
-        self._counts: deque[int] = deque(maxlen=SECONDS)
 
     def add(self, lag_ns: int, now_ns: int) -> None:
         """Note one lag."""
@@ -35,11 +36,6 @@ class LagMeter:
 
     def _close_second(self) -> None:
         lags, self._now = self._now, []
-        # Sixty seconds like this one would have so many lags above the percentile.
-        self._largest.append(nlargest(len(lags) * SECONDS // 1000 + 1, lags))
-        self._counts.append(len(lags))
-        # A young meter takes the rest of its minute to be like this part: one pause of a process
-        # that has just begun would else make the group patient for a minute.
-        above = sum(self._counts) * SECONDS // len(self._counts) // 1000
-        together = [lag_ns for largest in self._largest for lag_ns in largest]
-        self.p999_ns = nlargest(above + 1, together)[-1]
+        self._largest.append(sorted(lags)[-IGNORED - 1 :])
+        together = sorted(chain.from_iterable(self._largest), reverse=True)
+        self.lag_ns = together[IGNORED] if len(together) > IGNORED else 0

@@ -74,7 +74,9 @@ class MemberLog:
         )
 
     def _tell_space(self, is_low: bool) -> None:
-        self.state.is_full = is_low
+        if is_low != self.state.is_full:
+            self.state.is_full = is_low
+            self.state.is_steady = False  # A full disk lets go of more of its log.
         self._on_space(is_low)
 
     def look(self) -> None:

@@ -27,6 +27,7 @@ from fusee.io.lines import Lines
 from fusee.io.peers import Peers
 from fusee.io.switching import SHORT_SWITCHES
 from fusee.io.wakeup import Wakeup, wake_loop
+from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
@@ -54,8 +55,6 @@ if TYPE_CHECKING:
     from fusee.vr.status import NodeStatus, ViewChange
     from fusee.wire.hello import Self
 
-TICK_NS = 5_000_000
-"""Half a heartbeat."""
 CLOSE_S = 10.0
 """Closing does not wait longer: then the disk hangs, and the thread is left behind."""
 
@@ -87,7 +86,7 @@ class OpenedLog(Protocol):
         ...
 
     def look(self) -> None:
-        """See to what is not urgent; called with every tick. Raises what has stopped the log."""
+        """See to what is not urgent; called with every alarm. Raises what has stopped the log."""
         ...
 
     def close(self) -> bool:
@@ -98,6 +97,8 @@ class OpenedLog(Protocol):
 class NodeThread:
     """Implements `node.news.Below` for an engine on another thread."""
 
+    _node_class = GroupNode
+    """The simulator puts a subclass here, which checks the node after every input."""
     node: GroupNode
     handovers: HandoverLine
     """Carries an operator's wish that another member leads; there once the node is open."""
@@ -152,7 +153,7 @@ class NodeThread:
         self._opened: Future[int] = Future()
         self._thread: Thread | None = None
         self._short_switches = short_switches
-        self._due_ns = 0
+        self._alarm = Alarm(self._loop, surroundings.clock, self._on_alarm)
         self._hangs = False
         """A write has not returned when the log was closed."""
 
@@ -299,8 +300,13 @@ class NodeThread:
     async def _live(self, host: str, port: int) -> None:
         opened = self._log = self._open_log(self._wake)
         try:
-            clock = self._surroundings.clock
-            self.node = GroupNode(opened.state, opened.storage, clock, self._publish)
+            self.node = self._node_class(
+                opened.state,
+                opened.storage,
+                self._surroundings.clock,
+                self._publish,
+                self._alarm.set,
+            )
             self._clocks = ClockWatch(opened.state)
             self._reporter = ChangeReporter(opened.state)
             if self._history_file is not None:
@@ -338,9 +344,8 @@ class NodeThread:
             self._hangs = not opened.close()
 
     def _start(self, transport: Transport) -> None:
-        """Join the group, and tick from now on."""
+        """Join the group. The node sets its alarm from now on."""
         self.node.start(transport)
-        self._arm()
 
     def _serve(self, shelf: Shelf) -> None:
         """Let others have checkpoints of this replica, and it have theirs."""
@@ -366,31 +371,26 @@ class NodeThread:
         if wanted_op is not None:
             self.node.load(wanted_op)
 
-    def _arm(self) -> None:
-        self._due_ns = self._surroundings.clock.monotonic_ns() + TICK_NS
-        self._loop.call_later(TICK_NS / 1e9, self._rang)
-
-    def _rang(self) -> None:
-        """It is time to tick. Two rounds later every socket that is ready now has been read."""
-        late_ns = max(0, self._surroundings.clock.monotonic_ns() - self._due_ns)
-        self._loop.call_soon(self._loop.call_soon, self._tick, late_ns)
-
-    def _tick(self, late_ns: int) -> None:
+    def _on_alarm(self, late_ns: int) -> None:
         if self._is_over.is_set():
             return  # Whoever closes may have closed the log by now.
         try:
-            self.node.on_tick(late_ns)
-            self._clocks.look()
-            self._report_views()
-            self._reporter.check_quorum(self._surroundings.clock.monotonic_ns())
-            if self._tls is not None:
-                self._tls.look(self._surroundings.clock.wall_us() / 1e6)
-                self._peers.look()
-            self.handovers.look()
+            if self.node.on_alarm(late_ns):
+                self._do_chores()
             self._log.look()
-        except Exception as error:  # GN-5. The loop would only log it, and tick no more.
+        except Exception as error:  # GN-5. The loop would only log it.
             self.node.stop(error)
-        self._arm()
+
+    def _do_chores(self) -> None:
+        """See to what can wait for a tick."""
+        clock = self._surroundings.clock
+        self._clocks.look(clock.monotonic_ns())
+        self._report_views()
+        self._reporter.check_quorum(clock.monotonic_ns())
+        if self._tls is not None:
+            self._tls.look(clock.wall_us() / 1e6)
+            self._peers.look()
+        self.handovers.look()
 
     def _report_views(self) -> None:
         """Log and save the views that have begun. A tick does this, so no failover waits for it."""

@@ -18,20 +18,20 @@ LOOK_NS: Final = 1_000_000_000
 
 
 class Scrubbing:
-    """Looks at one log, with every tick of its node."""
+    """Reads 128 KiB of one log each second."""
 
     def __init__(self, storage: GroupStorage, replica: Replica) -> None:
         self._storage = storage
         self._replica = replica
         self._next_op = 0
-        self._due_ns = 0
+        self.due_ns = 0
         self._is_told = False
 
     def look(self, now_ns: int) -> Ready:
         """Read on if it is time."""
-        if now_ns < self._due_ns:
+        if now_ns < self.due_ns:
             return Ready()
-        self._due_ns = now_ns + LOOK_NS
+        self.due_ns = now_ns + LOOK_NS
         self._next_op, lost = self._storage.look_through(self._next_op)
         self._is_told = self._is_told and lost is not None
         return self._mend(lost, now_ns)

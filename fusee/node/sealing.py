@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from fusee.base.clock import FOREVER_NS
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -22,9 +24,14 @@ class Sealing:
         self.wrote_ns = 0
         """When the last write began."""
 
+    @property
+    def due_ns(self) -> int:
+        """When the log is to be sealed, if nothing more is written."""
+        return self.wrote_ns + SEAL_NS if self._storage.wants_seal else FOREVER_NS
+
     def look(self, now_ns: int) -> None:
         """Seal the log if it is time."""
-        if now_ns >= self.wrote_ns + SEAL_NS and self._storage.wants_seal:
+        if now_ns >= self.due_ns:
             self.wrote_ns = now_ns
             self._storage.submit_seal(self._sealed)
 

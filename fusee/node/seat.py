@@ -214,7 +214,7 @@ class Seat(EngineLog):
         is_more = news.decided_op > before.decided_op or news.whole_op > before.whole_op
         if is_more or news.loads > before.loads:
             self._on_decided(news.decided_op)
-        if news.is_halted != before.is_halted:
+        if news.is_halted != before.is_halted or news.renewals != before.renewals:
             self.weigh()
             self._on_room()
 

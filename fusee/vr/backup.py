@@ -19,7 +19,7 @@ from fusee.vr.promises import may_vouch
 from fusee.vr.remembering import hear_acked
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable
 
     from fusee.log.batch import Batch
     from fusee.log.superblock import BatchId
@@ -32,6 +32,11 @@ def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready)
     """The primary of the view has ordered a batch."""
     if message.view != state.view or not state.is_normal or state.is_primary:
         return
+    accept(state, message, now_ns, ready)
+
+
+def accept(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready) -> None:
+    """Take a Prepare of the current view. The replica must be a backup in status normal."""
     for batch in decoded(state, (message.batch,)):
         state.heard_ns[state.primary] = now_ns
         take(state, batch, ready)
@@ -40,19 +45,21 @@ def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready)
             ask(state, now_ns, ready)
 
 
-def decoded(state: ReplicaState, data: Iterable[bytes]) -> Iterator[Batch]:
-    """Yield the batches of this group, up to the first bytes that are none.
+def decoded(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
+    """Return the batches of this group, up to the first bytes that are none.
 
     The transport counts those; a sound peer does not send them, and what it meant is asked
     for again.
     """
+    batches: list[Batch] = []
     for one in data:
         try:
             batch = decode_batch(one)
         except BadBatch:
-            return
+            break
         if batch.group_id == state.group_id:
-            yield batch
+            batches.append(batch)
+    return batches
 
 
 def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
@@ -76,12 +83,18 @@ def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
 
 def acknowledge(state: ReplicaState, ready: Ready) -> None:
     """Tell the primary how far this disk holds the view's log (G-3)."""
-    if not (state.is_normal and may_vouch(state)) or state.is_primary:
-        return
+    if state.is_normal and may_vouch(state) and not state.is_primary:
+        send_ack(state, ready)
+
+
+def send_ack(state: ReplicaState, ready: Ready) -> None:
+    """Send a PrepareOk. The replica must be a backup in status normal that may vouch (G-2)."""
+    # If the tail has forgotten the newest durable batch, it knows at least its own base.
+    durable_op = max(state.durable[state.slot], state.tail.base.op)
     message = PrepareOk(
         epoch=state.epoch,
         view=state.view,
-        durable=_durable_id(state),
+        durable=state.tail.id_at(durable_op),
         head_op=state.head_op,
         echo_ns=state.echo_ns,
         lag_ns=state.lag_ns,
@@ -90,11 +103,6 @@ def acknowledge(state: ReplicaState, ready: Ready) -> None:
         checkpoint=state.checkpoints.own,
     )
     ready.messages.append((state.primary, message))
-
-
-def _durable_id(state: ReplicaState) -> BatchId:
-    """Identity of the newest durable batch; where it is forgotten, of what the tail knows."""
-    return state.tail.id_at(max(state.durable_op, state.tail.base.op))
 
 
 def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -> None:

@@ -1,12 +1,15 @@
 """What time does: heartbeats, silence, a quorum that is gone, and asking again (N-11, V-5, SD-1).
 
-The driver calls `on_tick` about every half heartbeat, after it has read every ready socket:
-a replica that woke late must hear before it judges.
+The driver calls `on_tick` by the time that `next_tick_ns` names, after it has read every ready
+socket: a replica that woke late must hear before it judges. Additional ticks do no harm.
+
+A replica at rest needs one tick for each heartbeat. While it waits for anything, it ticks and
+repeats its messages at the shortest interval, so that no failover or repair is slow (N-17).
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from fusee.vr import backoff, installing
 from fusee.vr.asking import ask
@@ -23,6 +26,9 @@ if TYPE_CHECKING:
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
 
+HEARTBEAT_NS_MAX: Final = 100_000_000
+"""Operators judge a backup by the age of its last answer, however long the silence timeout is."""
+
 
 def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     """Time has passed, and this replica looks at it so much later than it meant to (N-12)."""
@@ -36,8 +42,43 @@ def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
         _change(state, now_ns, ready)
 
 
+def next_tick_ns(state: ReplicaState, now_ns: int) -> int:
+    """Return when the next tick is due, unless another input comes first."""
+    if _is_at_rest(state, now_ns):
+        return state.beat_ns + heartbeat_ns(state)
+    return now_ns + state.timing.heartbeat_ns // 2
+
+
+def heartbeat_ns(state: ReplicaState) -> int:
+    """Return the time between the heartbeats of a group at rest: a tenth of the silence timeout.
+
+    It is derived from the right to act, which is two thirds of the shortest timeout of any
+    member. So the most impatient member hears enough heartbeats, and back-off changes nothing.
+    """
+    return max(min(state.quorum_ns * 3 // 20, HEARTBEAT_NS_MAX), state.timing.heartbeat_ns)
+
+
+def _is_at_rest(state: ReplicaState, now_ns: int) -> bool:
+    """Return whether this replica waits for nothing but the next heartbeat."""
+    if not state.is_steady or state.durable_op < state.head_op:
+        return False
+    if state.is_primary:
+        return state.announced_op == state.head_op and not _has_late_backup(state, now_ns)
+    silent_ns = now_ns - state.heard_ns.get(state.primary, now_ns)
+    return silent_ns + heartbeat_ns(state) < silence_ns(state) and now_ns >= state.suspect_until_ns
+
+
+def _has_late_backup(state: ReplicaState, now_ns: int) -> bool:
+    """Return whether a backup that answers lacks batches: heartbeats prompt it to ask for them."""
+    for slot, heard_ns in state.heard_ns.items():
+        if state.durable.get(slot, 0) < state.head_op and now_ns - heard_ns <= state.quorum_ns:
+            return True
+    return False
+
+
 def _is_due(state: ReplicaState, now_ns: int) -> bool:
-    if now_ns < state.beat_ns + state.timing.heartbeat_ns:
+    is_beating = state.is_primary and _is_at_rest(state, now_ns)
+    if now_ns < state.beat_ns + (heartbeat_ns(state) if is_beating else state.timing.heartbeat_ns):
         return False
     state.beat_ns = now_ns
     return True

@@ -28,6 +28,7 @@ def decide(state: ReplicaState) -> None:
 
 def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Say that the view goes on, and what is decided."""
+    state.announced_op = state.commit_op
     message = Commit(
         epoch=state.epoch,
         view=state.view,
@@ -47,6 +48,7 @@ def set_commit(state: ReplicaState, op: int) -> None:
     """Everything up to `op` of this log is decided."""
     assert state.commit_op <= op <= state.head_op
     state.commit_op = OpNumber(op)
-    whole_op, limits = min(op, state.durable_op), state.limits
-    surplus_op = min(state.tail.surplus_op(limits.kept_bytes), whole_op)
-    state.tail.forget(max(surplus_op, whole_op - limits.kept_batches))
+    limits = state.limits
+    state.tail.forget(
+        state.whole_op, kept_batches=limits.kept_batches, kept_bytes=limits.kept_bytes
+    )

@@ -19,6 +19,7 @@ def note(state: ReplicaState, batch: Batch) -> None:
     """A batch of the own log can be read."""
     if batch.kind == BatchKind.EPOCH and batch.epoch == state.epoch:
         state.ending = table_after(batch)
+        state.is_steady = False  # A commit may now begin the next epoch.
 
 
 def look(state: ReplicaState) -> None:

@@ -39,6 +39,7 @@ def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
         return state.wish.members == members and state.wish.format_level == level
     if state.ending is not None:
         return False
+    state.is_steady = False
     state.guests = Table(members=members).without(state.table)
     state.wish = Wish(members, level, {guest.slot: -1 for guest in state.guests}, {})
     return True

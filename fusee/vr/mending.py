@@ -41,7 +41,7 @@ def missed(state: ReplicaState) -> list[BatchId]:
 
 def is_missing(state: ReplicaState) -> bool:
     """Whether there are such batches."""
-    return bool(state.lost) or any(True for _ in state.tail.damaged())
+    return bool(state.lost) or bool(state.tail.damaged())
 
 
 def is_gone(state: ReplicaState, offered_op: int) -> bool:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
+    from fusee.log.superblock import BatchId
     from fusee.vr.messages import PrepareOk
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
@@ -93,12 +94,12 @@ def on_written(state: ReplicaState, op: OpNumber) -> bool:
 def can_propose(state: ReplicaState) -> bool:
     """Whether the primary may order another batch now (G-4, N-7, N-8, SD-1, M-2, TM-1)."""
     return (
-        state.is_normal
+        state.status is ReplicaStatus.NORMAL
         and state.is_primary
         and not state.is_abdicated
         and state.ending is None
         and state.head_op - state.commit_op < state.limits.window_batches
-        and state.head_op - state.durable_op < state.limits.lag_batches
+        and state.head_op - state.durable[state.slot] < state.limits.lag_batches
         and (state.head_op > state.barrier_op or _knows_the_time(state))
     )
 
@@ -121,7 +122,8 @@ def propose(
     batch = on_groups(state, OpNumber(state.head_op + 1), sections, now_us, kind)
     writing.append(state, batch)
     message = Prepare(epoch=state.epoch, view=state.view, batch=batch.data, commit=state.commit)
-    ready.messages += [(slot, message) for slot in state.listeners]
+    for slot in state.listeners:
+        ready.messages.append((slot, message))
     writing.pump(state, ready)
     return batch
 
@@ -130,22 +132,32 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
     """A member's disk holds our log up to some op, or it has answered a heartbeat."""
     if message.view != state.view or not (state.is_normal and state.is_primary):
         return
-    durable = message.durable
-    mine = state.tail.hash_at(durable.op)
-    if durable.op > state.head_op or (mine is not None and mine != durable.hash):
-        raise Diverged(durable.op, f"member {slot} has made another batch of this view durable")
+    count_ack(state, slot, message.durable)
     if slot >= state.member_count:
         learning.on_learned(state, slot, message, now_ns)
         return
-    if durable.op > state.durable.get(slot, 0):
-        state.durable[slot] = OpNumber(durable.op)
-        decide(state)
+    if not message.echo_ns:
+        state.announced_op = -1  # The member has not heard a heartbeat of this view yet.
     checkpoints.on_report(state, slot, message.checkpoint)
     state.lags_ns[slot] = message.lag_ns
     clocks.on_answer(state, slot, message, now_ns)
     (state.roomy.add if message.has_room else state.roomy.discard)(slot)
     # When the heartbeat was sent that it answers: a late answer proves nothing about now.
     state.heard_ns[slot] = max(message.echo_ns, state.heard_ns.get(slot, state.view_since_ns))
+
+
+def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
+    """Check an ack of the current view against the own log, and commit what a quorum holds.
+
+    The replica must be the primary, in status normal. A guest's ack counts for nothing (M-8).
+    """
+    mine = state.tail.hash_at(durable.op)
+    if durable.op > state.head_op or (mine is not None and mine != durable.hash):
+        raise Diverged(durable.op, f"member {slot} has made another batch of this view durable")
+    if slot < state.member_count and durable.op > state.durable.get(slot, 0):
+        state.durable[slot] = OpNumber(durable.op)
+        if durable.op > state.commit_op:
+            decide(state)
 
 
 def after_write(state: ReplicaState, ready: Ready, *, has_moved: bool) -> None:

@@ -115,6 +115,9 @@ class ReadLog(msgspec.Struct, frozen=True):
 class Ready(msgspec.Struct):
     """Duties. The driver does each once, in any order but messages before writes."""
 
+    is_routine: bool = False
+    """The input took the short path (N-16): nothing but `messages` and `write` is owed, and only
+    the head, the durable positions and the commit position have moved."""
     messages: list[tuple[int, AnyMessage]] = []
     """Slot, message. Those for one member arrive in order or not at all."""
     save: Save | None = None

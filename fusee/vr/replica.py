@@ -3,6 +3,9 @@
 Every method takes one input and the time, and returns what is owed. The driver reports the
 outcome of each duty by the method named in `fusee.vr.ready`; a failed one stops the replica
 (S-8), which has no method for that.
+
+An input ends with `look`, which asks every sub-protocol whether it has work now. While the
+replica is steady, the inputs of the normal case skip that (`fusee.vr.steady`).
 """
 
 from __future__ import annotations
@@ -26,6 +29,7 @@ from fusee.vr import (
     reads,
     remembering,
     staging,
+    steady,
     view_change,
     writing,
 )
@@ -88,7 +92,7 @@ class Replica:
         """The log has been read."""
         ready = Ready()
         on_member_recovered(self.state, now_ns, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     # ------------------------------------------------------------ outcomes of duties
 
@@ -97,67 +101,66 @@ class Replica:
         ready = Ready()
         if on_saved(self.state, saved, ready):
             installing.on_promised(self.state, now_ns, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_written(self, written: Write, now_ns: int) -> Ready:
         """Batches are durable."""
-        ready = Ready()
-        has_moved = writing.on_completed(self.state, written)
-        normal.after_write(self.state, ready, has_moved=has_moved)
-        return self._after(ready, now_ns)
+        state = self.state
+        ready = Ready(is_routine=state.is_steady)
+        normal.after_write(state, ready, has_moved=writing.on_completed(state, written))
+        return ready if state.is_steady else self.look(ready, now_ns)
 
     def on_rewritten(self, rewritten: Rewrite, now_ns: int) -> Ready:
         """A damaged batch is durable again."""
         ready = Ready()
-        identity = writing.identity_of(rewritten.batch)
-        has_moved = writing.on_rewritten(self.state, identity, rewritten.log_gen)
+        has_moved = writing.on_rewritten(self.state, rewritten.batch, rewritten.log_gen)
         normal.after_write(self.state, ready, has_moved=has_moved)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_installed(self, installed: Install, now_ns: int) -> Ready:
         """A bracket is durable."""
         ready = Ready()
         installing.on_installed(self.state, installed, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_staged(self, stage: Stage, now_ns: int) -> Ready:
         """Decided batches lie beside the log."""
         ready = Ready()
         staging.on_staged(self.state, stage, now_ns)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_read(self, read: ReadLog, batches: Sequence[Batch], now_ns: int) -> Ready:
         """The disk has been read for another member."""
         ready = Ready()
         catch_up.on_read(self.state, read, batches, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_kept(self, kept: Keep, now_ns: int) -> Ready:
         """The superblock names a checkpoint, and the log begins later."""
         ready = Ready()
         checkpoints.on_kept(self.state, kept, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_store(self, outcome: StoreOutcome, now_ns: int) -> Ready:
         """The run store has come to a mark, or has done what was asked of it."""
         ready = Ready()
         checkpointing.on_store(self.state, outcome, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_lost(self, batch: BatchId, now_ns: int) -> Ready:
         """A batch that was durable cannot be read any more; call again while that is so (H-5)."""
         ready = Ready()
         if self.state.status not in _DEAF:
             mending.on_lost(self.state, batch, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_done(self, duty: Duty, now_ns: int) -> Ready:
         """A duty is done, whichever it was."""
         match duty:
-            case Save():
-                return self.on_saved(duty, now_ns)
             case Write():
                 return self.on_written(duty, now_ns)
+            case Save():
+                return self.on_saved(duty, now_ns)
             case Stage():
                 return self.on_staged(duty, now_ns)
             case Install():
@@ -176,7 +179,7 @@ class Replica:
 
     def propose(self, sections: Sequence[tuple[int, bytes]], now_us: int) -> tuple[Batch, Ready]:
         """Order the next batch."""
-        ready = Ready()
+        ready = Ready(is_routine=self.state.is_steady)
         batch = normal.propose(self.state, sections, now_us, ready)
         return batch, ready
 
@@ -198,7 +201,7 @@ class Replica:
     def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
         """Wish for these members no more, unless the group decides about them already."""
         learning.forgo(self.state, members)
-        return self._after(Ready(), now_ns)
+        return self.look(Ready(), now_ns)
 
     def give_up(self, batch: Undecided) -> bool:
         """Let a log end before a batch that nobody can decide about; an operator says so (V-14).
@@ -227,7 +230,7 @@ class Replica:
         if state.is_normal and state.is_primary and slot != state.slot:
             ahead = (slot - state.view) % state.member_count
             view_change.enter(state, state.view + ahead, now_ns, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def read(self, token: int, now_ns: int) -> Ready | None:
         """Ask whether what this replica knows is still so; None if it does not lead.
@@ -235,7 +238,7 @@ class Replica:
         The token is in `Ready.confirmed` of this or a later input, or the role changes.
         """
         ready = Ready()
-        return self._after(ready, now_ns) if reads.ask(self.state, token, now_ns, ready) else None
+        return self.look(ready, now_ns) if reads.ask(self.state, token, now_ns, ready) else None
 
     # ------------------------------------------------------------ the others, and time
 
@@ -243,16 +246,17 @@ class Replica:
         """Time has passed. `late_ns` is how much later than meant this is called."""
         ready = Ready()
         deadlines.on_tick(self.state, now_ns, late_ns, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_connected(self, slot: int, now_ns: int) -> Ready:
         """Somebody can be spoken to, perhaps another process than before (RM-2)."""
         ready = Ready()
         self.state.connected.add(slot)
         if self.state.status not in _DEAF:
+            self.state.announced_op = -1
             pacing.on_connected(self.state, slot)
             remembering.on_connected(self.state, slot, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def on_disconnected(self, slot: int, now_ns: int) -> Ready:
         """A connection has ended: a hint that its member is dead (N-11)."""
@@ -265,7 +269,7 @@ class Replica:
         is_suspect = slot == state.primary and not state.is_primary
         if is_suspect and state.is_normal and leaving.would_leave(state, now_ns, ready):
             view_change.enter(state, state.view + 1, now_ns, ready)
-        return self._after(ready, now_ns)
+        return self.look(ready, now_ns)
 
     def suspect(self, now_ns: int) -> Ready:
         """An operator takes the primary for dead, and tells others so, who may hear it later."""
@@ -274,13 +278,36 @@ class Replica:
 
     def on_message(self, slot: int, message: AnyMessage, now_ns: int) -> Ready:
         """A member of this group has said something."""
+        state = self.state
+        if state.is_steady and message.view == state.view and message.epoch == state.epoch:
+            ready = Ready(is_routine=True)
+            if type(message) is Prepare and not state.is_primary:
+                backup.accept(state, message, now_ns, ready)
+                return ready if state.is_steady else self.look(ready, now_ns)
+            if type(message) is PrepareOk and self._is_plain_ack(slot, message):
+                normal.count_ack(state, slot, message.durable)
+                return ready
+        return self._on_other_message(slot, message, now_ns)
+
+    def _is_plain_ack(self, slot: int, message: PrepareOk) -> bool:
+        """Return whether an ack tells this primary nothing new but how far its sender's disk is."""
+        state = self.state
+        return (
+            0 < message.echo_ns <= state.heard_ns.get(slot, 0)
+            and message.checkpoint == state.checkpoints.reported.get(slot)
+            and message.has_room == (slot in state.roomy)
+            and slot not in state.strangers
+            and state.is_primary
+        )
+
+    def _on_other_message(self, slot: int, message: AnyMessage, now_ns: int) -> Ready:
         ready = Ready()
         state = self.state
         if state.status in _DEAF:
             return ready
         if message.epoch != state.epoch and not isinstance(message, _OF_ANYBODY):
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
-            return self._after(ready, now_ns)
+            return self.look(ready, now_ns)
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
             return ready  # M-8: it has no say.
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
@@ -291,8 +318,8 @@ class Replica:
         try:
             self._dispatch(slot, message, now_ns, ready)
         except remembering.SetBack as fault:
-            return remembering.resign(state, fault)
-        return self._after(ready, now_ns)
+            return self.look(remembering.resign(state, fault), now_ns)
+        return self.look(ready, now_ns)
 
     def _is_ahead(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
         """Hear of a later view (V-2); return whether the message is still to be handled.
@@ -356,8 +383,9 @@ class Replica:
         elif leaving.on_exit_view(state, slot, message, now_ns):
             view_change.enter(state, state.view + 1, now_ns, ready)
 
-    def _after(self, ready: Ready, now_ns: int) -> Ready:
-        """What ended may be what a view change waits for; then believe nothing unchecked."""
+    def look(self, ready: Ready, now_ns: int) -> Ready:
+        """Let every sub-protocol do what the last input has made possible, and check the state."""
+        ready.is_routine = self.state.is_steady = False
         if self.state.status is ReplicaStatus.BARRED:
             return ready
         epochs.turn(self.state, now_ns, ready)
@@ -365,6 +393,7 @@ class Replica:
         view_change.on_nothing_under_way(self.state, now_ns, ready)
         reads.confirm(self.state, now_ns, ready)
         self.state.check()
+        self.state.is_steady = steady.is_steady(self.state)
         if ready.messages:
             ready.messages[:] = [
                 (slot, message)

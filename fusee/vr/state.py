@@ -1,7 +1,7 @@
 """The state of one replica and what must always be true of it.
 
 Handlers of the sub-protocols change this one Struct and nothing else; `check` states the
-invariants and runs after every input.
+invariants. It runs with every full look, and in the simulator after every input.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ class Timing(msgspec.Struct, frozen=True):
     """How long a replica waits for others; docs/internals/replication.md explains the defaults."""
 
     heartbeat_ns: int = 10 * MS
+    """The shortest time between heartbeats and between repeated messages of a view change."""
     silence_ns: int = 1000 * MS
     """A backup that hears nothing for so long would leave the view."""
     quorum_ns: int = 2000 * MS // 3
@@ -119,6 +120,8 @@ class ReplicaState(msgspec.Struct):
     commit_op: OpNumber
     durable: dict[int, OpNumber]
     quorum: int = 0
+    is_steady: bool = False
+    """The normal case may take the short path. Clear it when you make other work pending (N-16)."""
 
     # A group of more than one. Promises: what is on disk, and what is on its way there.
     saved_view: int = 0
@@ -228,6 +231,8 @@ class ReplicaState(msgspec.Struct):
     beat_ns: int = 0
     """When this replica last spoke on its own account. Heartbeats for reads do not count: at its
     own a primary also asks for repairs and judges the silence, however many reads there are."""
+    announced_op: int = -1
+    """The commit position in this primary's last heartbeat; -1 if a member may have missed it."""
     may_ask_ns: int = 0
     """Nothing is asked of others before that."""
     asked_count: int = 0
@@ -249,7 +254,7 @@ class ReplicaState(msgspec.Struct):
     """How long a quorum's answer gives the primary the right to act (N-15)."""
     backoff: Backoff = msgspec.field(default_factory=Backoff)
     lag_ns: int = 0
-    """How late this member's loop wakes, but for one time in a thousand."""
+    """How late this member's loop wakes, but for a dozen times a minute."""
     lags_ns: dict[int, int] = {}
     """The same of the others, as the primary hears it."""
 
@@ -292,12 +297,18 @@ class ReplicaState(msgspec.Struct):
     @property
     def others(self) -> list[int]:
         """Slots of the other members."""
-        return [slot for slot in range(self.member_count) if slot != self.slot]
+        slots = list(range(self.member_count))
+        if self.slot < self.member_count:
+            del slots[self.slot]
+        return slots
 
     @property
     def listeners(self) -> list[int]:
         """Whom this replica speaks to: the other members, and guests."""
-        return self.others + [guest.slot for guest in self.guests]
+        slots = self.others
+        for guest in self.guests:
+            slots.append(guest.slot)
+        return slots
 
     @property
     def has_vote(self) -> bool:
@@ -312,7 +323,7 @@ class ReplicaState(msgspec.Struct):
     @property
     def whole_op(self) -> int:
         """The op up to which all is decided, and durable here: so far the store may be (C-2)."""
-        return min(self.commit_op, self.durable_op)
+        return min(self.commit_op, self.durable[self.slot])
 
     @property
     def commit(self) -> BatchId:

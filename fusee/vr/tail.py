@@ -16,7 +16,7 @@ from fusee.log.superblock import BatchId
 from fusee.vr.messages import NOTHING, Held, Place
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from fusee.log.batch import Batch
 
@@ -53,10 +53,12 @@ def entry_of(batch: Batch, place: Place) -> Entry:
 class LogTail:
     """The entries above `base`, dense and chained."""
 
-    __slots__ = ("_damaged", "_entries", "base", "size_bytes")
+    __slots__ = ("_damaged", "_entries", "base", "head", "size_bytes")
 
     def __init__(self, base: BatchId = NOTHING, entries: Sequence[Entry] = ()) -> None:
         self.base = base
+        self.head = base
+        """Identity of the last batch."""
         self._entries = list(entries)
         self.size_bytes = 0
         """Of all bodies in memory."""
@@ -64,17 +66,9 @@ class LogTail:
         self.check()
 
     @property
-    def head(self) -> BatchId:
-        """Identity of the last batch."""
-        if not self._entries:
-            return self.base
-        last = self._entries[-1]
-        return BatchId(last.op, last.hash)
-
-    @property
     def head_op(self) -> int:
         """Op of the last batch."""
-        return self.base.op + len(self._entries)
+        return self.head.op
 
     def get(self, op: int) -> Entry | None:
         """Return the entry of an op above the base, None for others."""
@@ -83,13 +77,14 @@ class LogTail:
 
     def hash_at(self, op: int) -> bytes | None:
         """Return the hash at an op; None where this log says nothing, or no longer (C-10)."""
-        if op == self.base.op:
-            return self.base.hash
-        entry = self.get(op)
-        return entry.hash if entry else None
+        if self.base.op < op <= self.head.op:
+            return self._entries[op - self.base.op - 1].hash
+        return self.base.hash if op == self.base.op else None
 
     def id_at(self, op: int) -> BatchId:
         """Return the identity at an op between base and head."""
+        if op == self.head.op:
+            return self.head
         found = self.hash_at(op)
         assert found is not None, "an op that this tail does not reach"
         return BatchId(op, found)
@@ -105,9 +100,10 @@ class LogTail:
 
     def append(self, entry: Entry) -> None:
         """Add the next op."""
-        assert entry.op == self.head_op + 1, "ops are dense"
+        assert entry.op == self.head.op + 1, "ops are dense"
         assert entry.prev == self.head.hash, "the chain of hashes is broken"
         self._entries.append(entry)
+        self.head = BatchId(entry.op, entry.hash)
         self.size_bytes += entry.size_bytes
         if entry.place is Place.DAMAGED:
             self._damaged.append(entry)
@@ -121,10 +117,29 @@ class LogTail:
 
     def first_not_durable(self, above_op: int) -> int:
         """Return the first op above `above_op` whose body is not durable, head + 1 if none."""
-        op = above_op + 1
-        while (entry := self.get(op)) is not None and entry.place is Place.DURABLE:
+        op, first_op = above_op + 1, self.base.op + 1
+        while (
+            first_op <= op <= self.head.op and self._entries[op - first_op].place is Place.DURABLE
+        ):
             op += 1
         return op
+
+    def unwritten(self, from_op: int, bytes_max: int) -> tuple[Batch, ...]:
+        """Return the first run of batches from an op on that are in memory only.
+
+        The run ends before `bytes_max` is exceeded, but holds at least one batch if there is one.
+        """
+        batches: list[Batch] = []
+        for entry in self._entries[from_op - self.base.op - 1 :] if from_op > self.base.op else ():
+            if entry.place is Place.MEMORY:
+                assert entry.batch is not None, "a batch in memory without its body"
+                bytes_max -= len(entry.batch.data)
+                if batches and bytes_max < 0:
+                    break
+                batches.append(entry.batch)
+            elif batches:
+                break
+        return tuple(batches)
 
     def first_in_memory(self) -> int:
         """Return the first op that no disk of this replica holds in any condition."""
@@ -133,12 +148,14 @@ class LogTail:
                 return entry.op
         return self.head_op + 1
 
-    def damaged(self) -> Iterator[Entry]:
-        """Yield the entries whose body is damaged."""
-        return (entry for entry in self._damaged if entry.place is Place.DAMAGED)
+    def damaged(self) -> list[Entry]:
+        """Return the entries whose body is damaged."""
+        return [entry for entry in self._damaged if entry.place is Place.DAMAGED]
 
     def _look_through(self) -> None:
-        """Note damage and sizes: both are asked for with every commit."""
+        """Note the head, damage and sizes: all are asked for with every commit."""
+        last = self._entries[-1] if self._entries else self.base
+        self.head = BatchId(last.op, last.hash)
         self._damaged = [entry for entry in self._entries if entry.place is Place.DAMAGED]
         self.size_bytes = sum(entry.size_bytes for entry in self._entries)
 
@@ -148,26 +165,23 @@ class LogTail:
         entry.batch = batch
         self.size_bytes += entry.size_bytes
 
-    def surplus_op(self, bytes_max: int) -> int:
-        """Return up to where the tail has to be forgotten for the rest to fit."""
-        op, more_bytes = self.base.op, self.size_bytes - bytes_max
-        while more_bytes > 0:
-            op += 1
-            more_bytes -= self._entries[op - self.base.op - 1].size_bytes
-        return op
+    def forget(self, op: int, *, kept_batches: int = 0, kept_bytes: int = 0) -> None:
+        """Drop entries up to `op`, oldest first; the driver reads those from the disk.
 
-    def forget(self, op: int) -> None:
-        """Let the tail begin behind `op`; the driver reads what lies before from the disk.
-
-        Damaged entries are kept: nobody else remembers what is to be repaired.
+        The last `kept_batches` of them stay, as long as the whole tail fits in `kept_bytes`.
+        Damaged entries stay, too: nobody else remembers what is to be repaired.
         """
-        kept = next((entry.op - 1 for entry in self.damaged()), op)
-        op = min(op, kept, self.head_op)
-        if op > self.base.op:
-            base, count = self.id_at(op), op - self.base.op
-            self.size_bytes -= sum(entry.size_bytes for entry in self._entries[:count])
+        count = 0
+        for entry in self._entries:
+            is_surplus = entry.op <= op - kept_batches or self.size_bytes > kept_bytes
+            if entry.op > op or entry.place is Place.DAMAGED or not is_surplus:
+                break
+            self.size_bytes -= entry.size_bytes
+            count += 1
+        if count:
+            last = self._entries[count - 1]
             del self._entries[:count]
-            self.base = base
+            self.base = BatchId(last.op, last.hash)
 
     def cover(self, checkpoint: BatchId) -> None:
         """Let the tail begin behind a checkpoint, whatever is damaged before it."""

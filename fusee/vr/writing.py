@@ -12,13 +12,16 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
+from fusee.log.batch import DATA
 from fusee.log.superblock import BatchId
 from fusee.vr import ending
 from fusee.vr.messages import Place
 from fusee.vr.ready import Rewrite, Write
-from fusee.vr.tail import entry_of
+from fusee.vr.tail import Entry
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from fusee.log.batch import Batch
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
@@ -26,50 +29,38 @@ if TYPE_CHECKING:
 
 def append(state: ReplicaState, batch: Batch) -> None:
     """Put a batch at the head of the log, in memory. `pump` writes it."""
-    state.tail.append(entry_of(batch, Place.MEMORY))
-    state.take_head()
-    ending.note(state, batch)
+    state.tail.append(Entry(batch.op, batch.hash, batch.prev, Place.MEMORY, batch))
+    state.head_op, state.head_hash = batch.op, batch.hash
+    state.head_ts_us = max(state.head_ts_us, batch.ts_us)
+    if batch.kind != DATA:
+        ending.note(state, batch)
 
 
 def pump(state: ReplicaState, ready: Ready) -> None:
-    """Submit the next write if none is under way."""
+    """Submit the next write if none is under way.
+
+    A write takes all that waits, up to a limit (N-10). With one batch a write, a slow disk would
+    fall behind without end.
+    """
+    if state.unwritten_op > state.head_op:
+        return
     if state.writing is not None or not state.is_normal:
         return
-    entry = state.tail.get(max(state.unwritten_op, state.durable_op + 1))
-    while entry is not None and entry.place is not Place.MEMORY:
-        entry = state.tail.get(entry.op + 1)
-    if entry is None:
-        return
-    batches = _gather(state, entry.op)
-    state.writing = identity_of(batches[-1])
-    state.unwritten_op = batches[-1].op + 1
-    ready.write = Write(batches, state.log_gen, state.durable_op)
-
-
-def _gather(state: ReplicaState, op: int) -> tuple[Batch, ...]:
-    """Return all that waits from an op on, as far as one write should go (N-10).
-
-    One batch a write would let a slow disk fall behind by the rest, without end.
-    """
-    batches: list[Batch] = []
-    left_bytes = BATCH_CLOSE_BYTES
-    while (entry := state.tail.get(op)) is not None and entry.place is Place.MEMORY:
-        assert entry.batch is not None, "a batch in memory without its body"
-        left_bytes -= len(entry.batch.data)
-        if batches and left_bytes < 0:
-            break
-        batches.append(entry.batch)
-        op += 1
-    return tuple(batches)
+    durable_op = state.durable[state.slot]
+    batches = state.tail.unwritten(max(state.unwritten_op, durable_op + 1), BATCH_CLOSE_BYTES)
+    if batches:
+        last = batches[-1]
+        state.writing = BatchId(last.op, last.hash)
+        state.unwritten_op = last.op + 1
+        ready.write = Write(batches, state.log_gen, durable_op)
 
 
 def on_completed(state: ReplicaState, written: Write) -> bool:
     """A write has ended well; return whether more of the log is durable now."""
-    ended = [identity_of(batch) for batch in written.batches]
-    assert state.writing == ended[-1], "a write ended that was not under way"
+    last = written.batches[-1]
+    assert state.writing == BatchId(last.op, last.hash), "a write ended that was not under way"
     state.writing = None
-    moves = [_made_durable(state, batch, written.log_gen) for batch in ended]
-    return any(moves)
+    return _mark_durable(state, written.batches, written.log_gen)
 
 
 def identity_of(batch: Batch) -> BatchId:
@@ -77,18 +68,22 @@ def identity_of(batch: Batch) -> BatchId:
     return BatchId(batch.op, batch.hash)
 
 
-def _made_durable(state: ReplicaState, written: BatchId, log_gen: int) -> bool:
-    entry = state.tail.get(written.op)
-    if log_gen != state.log_gen or entry is None or entry.hash != written.hash:
-        return False
-    entry.place = Place.DURABLE
-    return advance(state)
+def _mark_durable(state: ReplicaState, batches: Iterable[Batch], log_gen: int) -> bool:
+    """Mark those batches that the log still holds; return whether the durable position moved."""
+    has_marked = False
+    for batch in batches:
+        entry = state.tail.get(batch.op)
+        if log_gen == state.log_gen and entry is not None and entry.hash == batch.hash:
+            entry.place = Place.DURABLE
+            has_marked = True
+    return has_marked and advance(state)
 
 
 def advance(state: ReplicaState) -> bool:
     """Let durable reach up to the first op whose body is not; return whether it moved."""
-    durable_op = OpNumber(state.tail.first_not_durable(state.durable_op) - 1)
-    if durable_op <= state.durable_op:
+    before_op = state.durable[state.slot]
+    durable_op = OpNumber(state.tail.first_not_durable(before_op) - 1)
+    if durable_op <= before_op:
         return False
     state.durable[state.slot] = durable_op
     if state.unknown is not None and durable_op >= state.unknown.last_op:
@@ -111,9 +106,9 @@ def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
         ready.rewrites.append(Rewrite(batch, state.log_gen))
 
 
-def on_rewritten(state: ReplicaState, written: BatchId, log_gen: int) -> bool:
+def on_rewritten(state: ReplicaState, written: Batch, log_gen: int) -> bool:
     """A damaged batch is whole again; return whether more of the log is durable now."""
     state.rewriting.discard(written.op)
     state.lost.pop(written.op, None)
     state.repaired += 1
-    return _made_durable(state, written, log_gen)
+    return _mark_durable(state, (written,), log_gen)

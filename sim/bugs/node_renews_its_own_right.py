@@ -1,8 +1,10 @@
 DESCRIPTION = "Whatever a primary does renews its right to act, not only a quorum's answer (GN-4)."
 MODULE = "fusee.node.group_node"
-FRAGMENT = "                self.may_act = (leading.reign, quorum_ns(state) + state.quorum_ns)"
-INSTEAD = (
-    "                self.may_act = (leading.reign, self._clock.monotonic_ns() + state.quorum_ns)"
-)
+FRAGMENT = """\
+        self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
+        # The clock is read last"""
+INSTEAD = """\
+        self.may_act = (reign, self._clock.monotonic_ns() + state.quorum_ns)
+        # The clock is read last"""
 LEVEL = "node"
 SCENARIO = "the_right_to_act_outlives_nothing"

@@ -3,16 +3,16 @@ MODULE = "fusee.node.group_node"
 FRAGMENT = """\
         for slot, message in ready.messages:
             self._transport.send(slot, message)
-        for duty in ready.duties:
-            if self.news.stopped is None:
-                self._sealing.wrote_ns = self._clock.monotonic_ns()
-                self._storage.submit(duty, partial(self._done, duty))
+        if not ready.is_routine:
+            self._carry_out_rest(ready, cause)
+        elif ready.write is not None:
+            self._submit(ready.write)
 """
 INSTEAD = """\
-        for duty in ready.duties:
-            if self.news.stopped is None:
-                self._sealing.wrote_ns = self._clock.monotonic_ns()
-                self._storage.submit(duty, partial(self._done, duty))
+        if not ready.is_routine:
+            self._carry_out_rest(ready, cause)
+        elif ready.write is not None:
+            self._submit(ready.write)
         for slot, message in ready.messages:
             self._transport.send(slot, message)
 """

@@ -3,12 +3,12 @@ DESCRIPTION = (
 )
 MODULE = "fusee.node.seat"
 FRAGMENT = """\
-        if news.is_halted != before.is_halted:
+before.renewals:
             self.weigh()
             self._on_room()
 """
 INSTEAD = """\
-        if news.is_halted != before.is_halted:
+before.renewals:
             self.weigh()
 """
 LEVEL = "cluster"

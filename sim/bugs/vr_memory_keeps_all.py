@@ -1,6 +1,6 @@
 DESCRIPTION = "Decided batches leave memory only for their size, never for their number (J15)."
 MODULE = "fusee.vr.deciding"
-FRAGMENT = "    state.tail.forget(max(surplus_op, whole_op - limits.kept_batches))\n"
-INSTEAD = "    state.tail.forget(surplus_op)\n"
+FRAGMENT = "kept_batches=limits.kept_batches"
+INSTEAD = "kept_batches=op"
 LEVEL = "protocol"
 SCENARIO = "far_logs_are_staged"

@@ -32,6 +32,7 @@ from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
 from sim.cluster.uptime import Uptime
 from sim.mortal import StoreProcess
+from sim.protocol.short_path import CheckedNode
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -71,6 +72,7 @@ class Overheard:
 class SimNode(NodeThread):
     """The product's node, on a loop that the world turns instead of a thread."""
 
+    _node_class = CheckedNode
     _loop: ThreadLoop
 
     def __init__(self, process: ReplicaProcess, *args: Any, shelf: Shelf, loop: ThreadLoop) -> None:

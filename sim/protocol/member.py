@@ -13,6 +13,7 @@ from fusee.vr.state import ReplicaState
 from fusee.vr.store_duties import Made, Ruined
 from sim.protocol.bounds import check_queues
 from sim.protocol.disk import MemberDisk
+from sim.protocol.short_path import check_replica
 from sim.protocol.store import checkpoint_at
 
 if TYPE_CHECKING:
@@ -292,6 +293,8 @@ class Member:
 
     def _do(self, ready: Ready) -> None:
         world = self.world
+        assert self.replica is not None
+        check_replica(self.replica, ready, self.now_ns)
         world.checkers.looked_at(self)
         life = self.life
         for token in ready.confirmed:

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import OpNumber, ShardId, Ticket
 from fusee.engine.commitlog import Following, Leading, Stopped
 from fusee.log.batch import DATA, decode_batch, sections
-from fusee.node.group_node import GroupNode
 from fusee.node.seat import Seat
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
 from sim.protocol.broken import Broken
 from sim.protocol.member import Member, Surrounding
+from sim.protocol.short_path import CheckedNode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -118,7 +118,7 @@ class _Life:
 class NodeMember(Member):
     """A slot of the group, driven by `GroupNode`."""
 
-    node: GroupNode
+    node: CheckedNode
     seat: Seat
 
     def __init__(self, world: Surrounding, slot: int, disk: MemberDisk | None = None) -> None:
@@ -149,7 +149,7 @@ class NodeMember(Member):
         self._leads = self._is_told = False
         plan, life = self.world.plan, _Life(self)
         state = self.disk.replica_state(self.slot, plan.members, plan.limits)
-        self.node = GroupNode(state, life, life, self._publish)
+        self.node = CheckedNode(state, life, life, self._publish)
         self.replica = self.node.replica
         self.meet()
         self.seat = Seat(self.node, self.node.news, life)

@@ -18,7 +18,8 @@ def play(play: CheckpointPlay) -> None:
     for _ in range(4):
         play.mark(leader)
     play.expect(play.base_op(leader) == base_op, "the log does not wait for who is late")
-    play.members[leader].state.is_full = True
+    state = play.members[leader].state
+    state.is_full, state.is_steady = True, False
     play.pass_time(50)
     play.expect(play.base_op(leader) > base_op, "a full disk stays full")
     play.release(Build)

@@ -10,18 +10,18 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from itertools import count, permutations
 
+from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import ShardId
 from fusee.engine.commitlog import Leading
-from fusee.node.group_node import GroupNode
 from fusee.node.news import News
 from fusee.node.seat import Seat
 from sim.protocol.disk import MemberDisk
+from sim.protocol.short_path import CheckedNode
 from tests.support.member_disks import DiskStorage
 
 MS = 1_000_000
 NET_NS = MS // 10
 DISK_NS = MS // 5
-TICK_NS = 5 * MS
 SHARD = ShardId(0)
 
 
@@ -80,7 +80,10 @@ class Desk:
         later = None if is_instant else lambda end: times.later(DISK_NS, end)
         self.storage = NotedStorage(self.sent, later, disk)
         state = self.storage.state(slot, group.size)
-        self.node = GroupNode(state, self.storage, times, self._hear)
+        self._alarm_ns = FOREVER_NS
+        self.alarms = 0
+        """How often the alarm has rung."""
+        self.node = CheckedNode(state, self.storage, times, self._hear, self._set_alarm)
         self.seat = Seat(self.node, self.node.news, times)
         self.seat.listen(self.told.append, lambda: None, self.told.append)
         self.seat.follow(self.told.append, lambda op: None)
@@ -93,16 +96,24 @@ class Desk:
 
     def start(self) -> None:
         self.node.start(self)
-        self._tick()
 
-    def _tick(self, late_ns: int = 0) -> None:
-        left_ns = self.asleep_until_ns - self.group.times.now_ns
+    def _set_alarm(self, due_ns: int) -> None:
+        times = self.group.times
+        due_ns = max(due_ns, times.now_ns + 1)
+        if due_ns < self._alarm_ns:
+            self._alarm_ns = due_ns
+            times.later(due_ns - times.now_ns, lambda: self._ring(due_ns))
+
+    def _ring(self, due_ns: int) -> None:
+        times = self.group.times
+        left_ns = self.asleep_until_ns - times.now_ns
         if left_ns > 0:
             # One more: what has come meanwhile is read before the time is looked at.
-            self.group.times.later(left_ns + 1, lambda: self._tick(left_ns))
-        elif self.is_up:
-            self.node.on_tick(late_ns)
-            self.group.times.later(TICK_NS, self._tick)
+            times.later(left_ns + 1, lambda: self._ring(due_ns))
+        elif self.is_up and due_ns == self._alarm_ns:
+            self._alarm_ns = FOREVER_NS
+            self.alarms += 1
+            self.node.on_alarm(times.now_ns - due_ns)
 
     def sleep(self, for_ms: float) -> None:
         """Let the member's thread do nothing for a while."""

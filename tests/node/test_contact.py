@@ -21,13 +21,13 @@ def test_a_backup_knows_how_long_ago_its_primary_spoke_and_a_primary_has_none(gr
     primary = group.primary()
     backup = group.desks[(primary.slot + 1) % 3]
     group.times.run(20)
-    assert status(backup).primary_heard_ms <= 11
+    assert status(backup).primary_heard_ms <= 16  # Heartbeats are 15 ms apart here.
     assert status(primary).primary_heard_ms is None
 
     group.cut.add((primary.slot, backup.slot))
     group.times.run(90)
 
-    assert 80 <= status(backup).primary_heard_ms <= 101
+    assert 80 <= status(backup).primary_heard_ms <= 106
 
 
 def test_a_backup_that_comes_back_is_normal_before_it_has_heard_anybody(group):

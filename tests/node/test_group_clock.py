@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.node.group_clock import LOOKS_MIN, ClockWatch
-from tests.node.groups import Group
+from fusee.node.group_clock import ClockWatch
+from tests.node.groups import MS, Group
 
 MINUTE_US = 60_000_000
 
@@ -19,20 +19,23 @@ def primary():
 
 def test_a_clock_that_is_apart_is_warned_of_once(primary, caplog):
     state, watch = primary.node.replica.state, ClockWatch(primary.node.replica.state)
-    watch.look()
+    watch.look(0)
     assert not caplog.messages
     state.clock_us += MINUTE_US
-    for _ in range(3 * LOOKS_MIN):
-        watch.look()
+    watch.look(0)
+    watch.look(999 * MS)
+    assert not caplog.messages
+    for now_ms in range(1_000, 3_000, 100):
+        watch.look(now_ms * MS)
     name = state.table.members[primary.slot].name
     (said,) = caplog.messages
     assert f"the clock of replica {name} is 60.0 s ahead of those of its group" in said
 
     state.clock_us -= MINUTE_US
-    watch.look()
+    watch.look(3_000 * MS)
     state.clock_us -= MINUTE_US
-    for _ in range(LOOKS_MIN):
-        watch.look()
+    watch.look(3_000 * MS)
+    watch.look(4_000 * MS)
     assert "60.0 s behind" in caplog.messages[1]
 
 

@@ -55,8 +55,8 @@ def test_what_is_forgotten_for_its_size_is_as_much_as_it_takes_and_no_more(sizes
         batch = build_batch(GROUP, 1, 1, OpNumber(op), tail.head.hash, 0, 0, groups)
         tail.append(entry_of(batch, Place.DURABLE))
     before = [entry.size_bytes for entry in tail.after(0)]
-    op = tail.surplus_op(bytes_max)
-    tail.forget(op)
+    tail.forget(tail.head_op, kept_batches=len(sizes), kept_bytes=bytes_max)
+    op = tail.base.op
 
     assert tail.size_bytes == sum(before[op:]) <= bytes_max
     assert op == 0 or sum(before[op - 1 :]) > bytes_max

@@ -1,0 +1,7 @@
+DESCRIPTION = "The simulator does not take the full look that a steady replica has skipped."
+MODULE = "sim.protocol.short_path"
+FRAGMENT = "    if state.is_steady:\n"
+INSTEAD = "    if False:\n"
+LEVEL = "protocol"
+SCENARIO = "the_short_path_skips_no_work"
+NOTICED = "canary:vr_reads_wait_for_a_look"

@@ -1,0 +1,82 @@
+"""Check after every input that the short path has skipped no work (N-16).
+
+A steady replica skips its full look after routine inputs, and so does its node. These checks take
+the look anyway, and fail if it finds anything. They also run `ReplicaState.check`, which the
+product runs only in a full look.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.node.decided import DecidedBatches
+from fusee.node.group_node import GroupNode
+from fusee.vr.ready import Ready
+from fusee.vr.state import ReplicaStatus
+from fusee.vr.status import Cause
+from sim.protocol.broken import Broken
+
+if TYPE_CHECKING:
+    from fusee.vr.replica import Replica
+    from fusee.vr.state import ReplicaState
+
+
+def check_replica(replica: Replica, ready: Ready, now_ns: int) -> None:
+    """Check a replica that has just answered an input with `ready`."""
+    state = replica.state
+    if state.status is not ReplicaStatus.BARRED:
+        state.check()
+    if not ready.is_routine:
+        return
+    if ready != Ready(is_routine=True, messages=ready.messages, write=ready.write):
+        raise Broken(f"member {state.slot} owes more than a routine input may: {ready} (N-16)")
+    if any(message.view > state.saved_view for _, message in ready.messages):
+        raise Broken(f"member {state.slot} shows a view that is not durable (G-1)")
+    if state.is_steady:
+        before = _summary(state)
+        found = replica.look(Ready(), now_ns)
+        if found != Ready() or _summary(state) != before:
+            raise Broken(f"member {state.slot} has skipped a look that finds work: {found} (N-16)")
+
+
+def _summary(state: ReplicaState) -> tuple[object, ...]:
+    """Return what a full look may change."""
+    positions = state.commit_op, state.durable_op, len(state.reads)
+    return state.is_steady, state.epoch, state.view, positions, copy(state.checkpoints)
+
+
+class CheckedNode(GroupNode):
+    """The product's node, which checks itself after every input."""
+
+    _has_skipped = False
+
+    def _carry_out(self, ready: Ready, cause: Cause) -> None:
+        check_replica(self.replica, ready, self._clock.monotonic_ns())
+        self._has_skipped = ready.is_routine
+        super()._carry_out(ready, cause)
+
+    def _go_on(self) -> None:
+        super()._go_on()
+        if self._has_skipped and self.news.stopped is None and self.replica.state.is_steady:
+            self._check_skipped_look()
+
+    def _check_skipped_look(self) -> None:
+        """Take the full look on a copy, so that what the node defers by design stays deferred."""
+        state, news, twin = self.replica.state, self._next, copy(self)
+        twin.decided = DecidedBatches()
+        twin._look(Cause.OTHERS)
+        # The next alarm publishes the own disk's progress, and the commits of a backup (GN-13).
+        found = replace(twin._next, whole_op=news.whole_op)
+        if news.leading is None:
+            found = replace(found, decided_op=news.decided_op, ts_us=news.ts_us)
+        has_work = (
+            (found, twin.may_act) != (news, self.may_act)
+            or self._known != (state.table, state.guests)
+            or not state.is_steady
+            or twin._begin_pending()
+        )
+        if has_work:
+            raise Broken(f"the node of member {state.slot} has skipped a look with work (N-16)")
