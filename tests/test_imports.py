@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import subprocess
 import sys
@@ -13,24 +12,13 @@ import pytest
 import fusee
 
 ROOT = Path(__file__).parent.parent
-IMPORT_MS_MAX = 80
-TRIES = 5
 NEVER_LOADED = ("ssl", "sqlite3", "click", "uvloop")
 
-MEASURE = """
-import json, sys, time
-before = set(sys.modules)
-start = time.process_time()
-import fusee
-took = time.process_time() - start
-print(json.dumps([took * 1000, sorted(set(sys.modules) - before)]))
-"""
 
-
-def import_in_new_process() -> tuple[float, list[str]]:
-    run = [sys.executable, "-c", MEASURE]
-    took_ms, modules = json.loads(subprocess.check_output(run, cwd=ROOT, text=True))
-    return took_ms, modules
+def modules_loaded_by(statement: str) -> set[str]:
+    """Return the modules that a statement adds to those of a new process."""
+    code = f"import sys; old = set(sys.modules); {statement}; print(*set(sys.modules) - old)"
+    return set(subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).split())
 
 
 def contracts_broken_in(root: Path) -> str:
@@ -57,7 +45,7 @@ def copy(tmp_path: Path) -> Path:
 
 
 def test_import_fusee_loads_msgspec_and_the_standard_library_only() -> None:
-    _, modules = import_in_new_process()
+    modules = modules_loaded_by("import fusee")
 
     packages = {name.partition(".")[0] for name in modules}
     assert packages - set(sys.stdlib_module_names) <= {"fusee", "msgspec"}
@@ -79,10 +67,16 @@ def test_a_public_name_loads_only_its_own_home() -> None:
         _ = fusee.Rety  # type: ignore[attr-defined]
 
 
-@pytest.mark.serial
-def test_import_fusee_takes_less_than_80_ms() -> None:
-    # CPU, and the least of several: what else the machine does is not the import's cost.
-    assert min(import_in_new_process()[0] for _ in range(TRIES)) < IMPORT_MS_MAX
+def test_import_fusee_loads_only_its_version_and_the_typing_module() -> None:
+    needed = modules_loaded_by("import __future__, importlib, typing")
+
+    added = modules_loaded_by("import fusee") - needed
+
+    assert added == {
+        "fusee",
+        "fusee.base",
+        "fusee.base.version",
+    }
 
 
 def test_every_package_keeps_to_its_floor() -> None:

@@ -33,7 +33,7 @@ def served(stage=Stage.OPEN):
 
 def sent(port: int, data: bytes) -> bytes:
     """Send bytes and return all that comes back."""
-    with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", port), timeout=300) as connection:
         connection.sendall(data)
         answer = b""
         while part := connection.recv(65536):

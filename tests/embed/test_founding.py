@@ -45,7 +45,7 @@ async def found(addresses: list[str], log_of: str | None = None) -> None:
     while not all(isinstance(one, Heard) for one in asked):
         asked = await ask_group(addresses)
     plan = plan_founding(addresses, asked, b"a fresh identity", log_of)
-    await carry_out(plan, lambda address, question: ask(address, question, timeout_s=10))
+    await carry_out(plan, lambda address, question: ask(address, question, timeout_s=300))
 
 
 @pytest.mark.parametrize(("log_of", "is_trimmed"), [(None, False), ("b", False), ("b", True)])

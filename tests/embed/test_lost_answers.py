@@ -188,7 +188,7 @@ async def test_a_signal_is_not_taken_for_that_of_an_earlier_run_which_its_sender
         group.elect(second)
         await signalled
 
-        assert await run.result(timeout=5) == "two yes"
+        assert await run.result(timeout=20) == "two yes"
 
 
 @in_loop

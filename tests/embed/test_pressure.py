@@ -199,7 +199,6 @@ async def test_the_run_store_gets_what_memory_wrote_at_once_however_much_that_is
 
 
 @pytest.mark.slow
-@pytest.mark.serial
 @pytest.mark.parametrize("step", ["later", "in_thread"])
 def test_a_gather_of_large_results_takes_little_more_than_they_and_their_journal(
     step: str, tmp_path: Path

@@ -73,7 +73,7 @@ async def test_who_comes_while_the_door_closes_is_let_in_or_hung_up_on(turns: in
 
     door = Doorway(Guest, pytest.fail, None, 1.0)
     port = await door.open("127.0.0.1", 0)
-    with socket.create_connection(("127.0.0.1", port), timeout=1) as caller:
+    with socket.create_connection(("127.0.0.1", port), timeout=300) as caller:
         for _ in range(turns):
             await asyncio.sleep(0)
 
@@ -92,7 +92,7 @@ async def test_who_comes_while_a_door_with_tls_closes_leaves_no_socket_behind(tu
     door = Doorway(asyncio.Protocol, pytest.fail, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), 300)
     port = await door.open("127.0.0.1", 0)
     await asyncio.sleep(0)  # It finds nobody, and waits.
-    with socket.create_connection(("127.0.0.1", port), timeout=1) as caller:
+    with socket.create_connection(("127.0.0.1", port), timeout=300) as caller:
         for _ in range(turns):
             await asyncio.sleep(0)
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import statistics
+import sys
 import threading
-import time
 from queue import SimpleQueue
 
 import pytest
@@ -227,33 +226,32 @@ def test_on_a_real_disk_and_a_real_loop(tmp_path, flush_ns):
     device.close()
 
 
-class SleepingDevice:
-    """Gives the GIL away for a while, as a system call does."""
-
-    flush_ns = 1_000_000
-
-    def write(self, file, offset, data):
-        time.sleep(0.001)
-
-
-def turns_a_write(owner, yields):
-    """How often a loop turns during a write of 1 ms, in the middle of many."""
-    submitter, outcomes, turns = Submitter(SleepingDevice(), owner.wake, SystemClock()), [], []
-    while len(outcomes) < 50:
-        if not submitter.busy:
-            submit(submitter, outcomes)
-            turns.append(0)
-        turns[-1] += 1
-        sum(range(3000))
-        if yields:
-            submitter.yield_gil()
-        for callback in owner.pending():
-            callback()
-    assert submitter.close()
-    return statistics.median(turns)
+@pytest.fixture
+def no_forced_thread_switches():
+    """Let a thread keep the GIL until it gives it away."""
+    if not getattr(sys, "_is_gil_enabled", lambda: True)():
+        pytest.skip("this Python runs without the GIL")
+    interval_s = sys.getswitchinterval()
+    sys.setswitchinterval(1000)
+    yield
+    sys.setswitchinterval(interval_s)
 
 
-@pytest.mark.serial
+@pytest.mark.usefixtures("no_forced_thread_switches")
 def test_a_loop_that_computes_and_yields_does_not_starve_the_writer(owner):
-    """Without yielding the writer waits 5 ms for the GIL, and the loop turns six times as often."""
-    assert 2 * turns_a_write(owner, yields=True) < turns_a_write(owner, yields=False)
+    device, clock, outcomes = HeldDevice(SLOW_NS), HandClock(), []
+    clock.step_ns = SLOW_NS  # Every yield is due.
+    submitter = Submitter(device, owner.wake, clock)
+    submit(submitter, outcomes)
+    device.begun.get(timeout=300)
+    device.outcomes.put(None)  # From here on the writer needs only the GIL.
+
+    sum(range(1_000_000))
+    assert device.written == []
+    for _ in range(1_000_000):  # Each yield waits 50 us, so the writer has about a minute.
+        submitter.yield_gil()
+        if device.written:
+            break
+
+    assert device.written == [("a", 0, BLOCK)]
+    assert submitter.close()

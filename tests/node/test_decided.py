@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 from fusee.base.checksum import NO_HASH
 from fusee.base.limits import DECIDED_BATCHES_MAX
 from fusee.node.decided import READERS_MAX, DecidedBatches
@@ -27,11 +25,9 @@ def test_what_nobody_comes_for_does_not_pile_up():
 
 
 def test_what_a_checkpoint_has_skipped_costs_no_time():
-    decided, far_op = DecidedBatches(), 20_000_000
+    decided, far_op = DecidedBatches(), 10**15  # Work for each skipped op would never end.
     ops = range(far_op, far_op + DECIDED_BATCHES_MAX + 1)
     batches = [next_batch(op, NO_HASH) for op in (1, *ops)]
-    began_s = time.process_time()
     for batch in batches:
         decided.add(batch)
-    assert time.process_time() - began_s < 0.2
     assert [op for op in (1, *ops) if decided.read(op, op, 1)] == [*ops[1:]]

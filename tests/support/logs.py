@@ -17,7 +17,7 @@ NEW = NewGroup(group_id=GROUP, incarnation=INCARNATION)
 
 
 def next_batch(op: int, prev: bytes, size: int = 100, ts_us: int = 0) -> Batch:
-    content = op.to_bytes(4, "little") + bytes(i * op & 0xFF for i in range(size))
+    content = (op % 2**32).to_bytes(4, "little") + bytes(i * op & 0xFF for i in range(size))
     return build_batch(
         group_id=GROUP,
         epoch=1,

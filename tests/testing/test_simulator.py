@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -76,19 +75,25 @@ def test_a_refund_comes_after_a_day_that_passes_at_once() -> None:
     assert timedelta(days=2, minutes=9) < passed < timedelta(days=2, minutes=10)
 
 
-@pytest.mark.serial
-def test_three_months_with_a_crash_in_the_middle_take_less_than_50_ms() -> None:
-    took_ms: list[float] = []
+def test_three_months_with_a_crash_in_the_middle_take_few_calls() -> None:
+    calls: list[int] = []
+
+    def count_call(frame: object, event: str, argument: object) -> None:
+        calls[-1] += event == "call"
+
     for seed in range(20):
         sim, pay, _ = shop_of(seed)
-        began = time.process_time()
-        assert sim.run(three_months) == 3
-        took_ms.append((time.process_time() - began) * 1000)
+        calls.append(0)
+        sys.setprofile(count_call)
+        try:
+            assert sim.run(three_months) == 3
+        finally:
+            sys.setprofile(None)
         assert len(pay.effects()) == 3
         assert sim.world.lives == 2
 
-    # CPU, and the least of several: what else the machine does is not the simulator's cost.
-    assert min(took_ms) < 50
+    # About 10,000; the first run also fills caches. Three months have 130,000 minutes.
+    assert min(calls) < 20_000
 
 
 def test_evicted_runs_come_back_by_replay_and_go_on() -> None:
@@ -214,7 +219,7 @@ def test_a_seed_is_the_same_run_under_every_hash_seed(hash_seed: str) -> None:
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("version", ["3.11", "3.12", "3.13"])
+@pytest.mark.parametrize("version", ["3.11", "3.12", "3.13", "3.14", "3.15"])
 def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
     python = python_of(version)
     if python is None:

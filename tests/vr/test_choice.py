@@ -6,7 +6,6 @@ what, under which log view, what was decided, and what was damaged since.
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
 
 import pytest
@@ -62,11 +61,9 @@ def test_what_one_member_has_is_kept():
 
 
 def test_the_choice_takes_no_longer_for_all_that_a_group_has_decided():
-    op = 100_000_000
+    op = 10**15  # Work for each decided op would never end.
     said = {0: report(commit=op - 2), 1: report(held(op + 1), commit=op)}
-    began_s = time.process_time()
     assert choose(said[0].commit, said, 2) == Chosen(ids(op + 1), said[1].commit, is_far=True)
-    assert time.process_time() - began_s < 0.2
 
 
 def test_what_is_only_damaged_is_waited_for():
