@@ -67,6 +67,8 @@ Assemble = Callable[["Clock", Wake], "Assembly | Awaitable[Assembly]"]
 """How an engine gets what lies below its core."""
 RunAside = Callable[[Callable[[], None], str], "Aside"]
 """Does work beside the loop."""
+RunAfter = Callable[..., None]
+"""Calls a function with its arguments, then lets the engine iterate; see `Pump.run_after`."""
 
 
 LOGGER = logger("fusee")
@@ -135,11 +137,16 @@ class Assembly:
     mark_bytes: int | None = None
     """After so much the log is marked, for checkpoints; None where there are none."""
 
-    def begin(self, on_space: Callable[[bool], None], on_store: Callable[[], None]) -> None:
+    def begin(
+        self, on_space: Callable[[bool], None], on_store: Callable[[], None], run_after: RunAfter
+    ) -> None:
         """The engine listens. `on_space` is told whether space is low, by whoever looks.
 
-        `on_store` is called when `has_new_store` or `wants_mark` is true.
+        `on_store` is called when `has_new_store` or `wants_mark` is true. Commits that another
+        thread reports are passed through `run_after`.
         """
+        if self.submitter is not None:
+            self.submitter.report_through(run_after)
 
     def come_to_mark(self, store_op: int, state: StoreState) -> None:
         """A run store stands at a mark of the log, and was flushed. Any thread."""

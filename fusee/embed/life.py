@@ -186,7 +186,7 @@ class Life:
             self._join(membership)
         if assembly.stored is not None:
             self._file(assembly.stored)
-        assembly.begin(self._tell_space, self._on_store_news)
+        assembly.begin(self._tell_space, self._on_store_news, self.pump.run_after)
 
     def _join(self, membership: Membership) -> None:
         """Follow the group, and let calls travel to whoever leads it."""
@@ -254,8 +254,6 @@ class Life:
         self.housekeeping = Housekeeping(
             self._loop, assembly.node, partial(self.pump.guarded, self._keep_house)
         )
-        if assembly.submitter is not None:
-            assembly.submitter.report_through(self.pump.run_after)
         assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
 
     def _tell_space(self, is_low: bool) -> None:
@@ -394,6 +392,7 @@ class Life:
                 releases.callback(self.filing.close)
             releases.callback(self.upkeep.close)
             releases.callback(self._threads.close)
+            releases.callback(self.runner.close)
             if self._watchdog is not None:
                 releases.callback(self._watchdog.close)
             if self._admin is not None:

@@ -20,7 +20,7 @@ from fusee.base.addresses import split_address
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import LOG_KEPT_BYTES
 from fusee.base.version import __version__
-from fusee.embed.assembly import SEAL_SLOW_S, Assembly, Membership, Opening, abandon
+from fusee.embed.assembly import SEAL_SLOW_S, Assembly, Membership, Opening, RunAfter, abandon
 from fusee.embed.beside import StillWorking, beside
 from fusee.embed.replica_store import ReplicaStore
 from fusee.engine.table import DamagedTable
@@ -173,11 +173,13 @@ class MemberAssembly(Assembly):
     space: Space
     store: ReplicaStore
 
-    def begin(self, on_space: Callable[[bool], None], on_store: Callable[[], None]) -> None:
+    def begin(
+        self, on_space: Callable[[bool], None], on_store: Callable[[], None], run_after: RunAfter
+    ) -> None:
         """Let the node speak to the engine."""
         self.space.listen(on_space)
         self.store.on_new = on_store
-        self.thread.attach(self.seat.hear)
+        self.thread.attach(partial(run_after, self.seat.hear))
 
     def come_to_mark(self, store_op: int, state: StoreState) -> None:
         """Tell the node of a checkpoint."""
