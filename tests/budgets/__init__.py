@@ -1,0 +1,1 @@
+"""Budgets for the Python calls of the hot paths."""
