@@ -206,12 +206,15 @@ class GroupNode:
         """The run store has come to a mark, or has done what was asked of it."""
         self._handle(Cause.OTHERS, self.replica.on_store, outcome)
 
-    def change(self, members: tuple[Member, ...], then: Callable[[bool], object]) -> None:
-        """Have other members. `then` is called with True once the group has decided so (M-11).
+    def change(
+        self, members: tuple[Member, ...], then: Callable[[bool], object], level: int = 0
+    ) -> None:
+        """Have other members, or a higher format level.
 
+        `then` is called with True once the group has decided so (M-11).
         With False if this node does not lead, or no more, or is to have others already.
         """
-        self._handle(Cause.OPERATOR, self._wish, members, then)
+        self._handle(Cause.OPERATOR, self._wish, members, level, then)
 
     def withdraw(self, members: tuple[Member, ...]) -> None:
         """Wish for these members no more (M-12)."""
@@ -374,10 +377,10 @@ class GroupNode:
         return Ready()
 
     def _wish(
-        self, members: tuple[Member, ...], then: Callable[[bool], object], now_ns: int
+        self, members: tuple[Member, ...], level: int, then: Callable[[bool], object], now_ns: int
     ) -> Ready:
         if self._next.leading is not None:
-            self._wishes.add(members, then)
+            self._wishes.add(members, then, level)
         else:
             then(False)
         return Ready()
@@ -467,7 +470,9 @@ class GroupNode:
         """Lead only once a quorum follows, and all that was inherited is committed (GN-1)."""
         state, news = self.replica.state, self._next
         if news.following != (following := following_of(state)):
-            self._next = news = replace(news, following=following)
+            self._next = news = replace(
+                news, following=following, format_level=state.table.format_level
+            )
         if state.is_normal and news.begun_view != state.view:
             self._next = news = replace(news, begun_view=state.view)
         is_primary = state.is_normal and state.is_primary and is_followed(state)

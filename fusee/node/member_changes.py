@@ -3,6 +3,7 @@
     Replace, Grow ──> a wish ──the learners are near──> the group decides ──> Replaced
                          └─ in time they were not ──> nobody wishes any more (M-12)
 
+RaiseLevel takes the same way, with the same members and no learners (K-4).
 The same question again has the same answer (M-11).
 """
 
@@ -11,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from fusee.vr.announcements import readable_level, slots_unready_for
 from fusee.wire.operators import Grow, No, NoReason, Replaced
 from fusee.wire.tables import is_table
 
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
     from fusee.node.group_node import GroupNode
     from fusee.vr.table import Table
     from fusee.wire.hello import Self
-    from fusee.wire.operators import Replace
+    from fusee.wire.operators import RaiseLevel, Replace
 
 GROWTH = 2
 """So many join at once: one becomes three, and three become five."""
@@ -56,8 +58,33 @@ class MemberChanges:
             return No(NoReason.CHANGING, "other members are on their way: wait for them")
         return await self._wait_for(members, asked.epoch, asked.within_ms / 1000)
 
+    async def raise_level(self, asked: RaiseLevel) -> Replaced | No:
+        """Commit a format level; answer once that is decided, or will not be."""
+        name, state, level = self._name, self._node.replica.state, asked.format_level
+        table = state.table
+        if asked.group_id != self._me.group_id:
+            return No(NoReason.OTHER_GROUP, f"{name} is not of this group")
+        if table.format_level >= level:
+            return Replaced(table.epoch)
+        if asked.epoch != table.epoch:
+            text = f"{name} is in epoch {table.epoch} by now, not in {asked.epoch}: look again"
+            return No(NoReason.OTHER_EPOCH, text)
+        if not self._node.watched.is_leading:
+            return No(NoReason.NOT_LEADING, f"{name} does not lead")
+        if state.wish is not None and state.wish.members != table.members:
+            return No(NoReason.CHANGING, "other members are on their way: wait for them")
+        unready = [
+            f"{table.members[slot].name} reads only format level {found}"
+            if (found := readable_level(state, slot))
+            else f"{table.members[slot].name} is not connected to the primary"
+            for slot in slots_unready_for(state, level)
+        ]
+        if unready:
+            return No(NoReason.LEVEL_NOT_READ, "; ".join(unready))
+        return await self._wait_for(table.members, asked.epoch, asked.within_ms / 1000, level)
+
     async def _wait_for(
-        self, members: tuple[Member, ...], epoch: int, within_s: float
+        self, members: tuple[Member, ...], epoch: int, within_s: float, level: int = 0
     ) -> Replaced | No:
         done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
@@ -65,7 +92,7 @@ class MemberChanges:
             if not done.done():  # The operator may have left.
                 done.set_result(is_done)
 
-        self._node.change(members, tell)
+        self._node.change(members, tell, level)
         try:
             async with asyncio.timeout(within_s):
                 is_done = await done

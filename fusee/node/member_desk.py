@@ -29,6 +29,7 @@ from fusee.wire.operators import (
     Opinion,
     PeerStanding,
     Question,
+    RaiseLevel,
     Replace,
     Reserve,
     Reserved,
@@ -70,6 +71,8 @@ class MemberDesk:
                 return self._leave_view(question)
             case Replace() | Grow():
                 return await self._changes.carry_out(question)
+            case RaiseLevel():
+                return await self._changes.raise_level(question)
             case GiveUp():
                 return self._give_up(question)
             case Reserve() if self._is_founded_as(question.group_id, question.slot):

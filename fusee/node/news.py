@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
 from fusee.engine.commitlog import Following, Leading, Stopped
 
@@ -57,6 +58,8 @@ class News(msgspec.Struct, frozen=True):
     loads: int = 0
     """Counts what was read from the disk for the engine."""
     stopped: Stopped | None = None
+    format_level: int = INITIAL_LEVEL
+    """The level that the group has committed. It changes with an epoch, so with `following`."""
 
 
 def following_of(state: ReplicaState) -> Following:
@@ -75,6 +78,7 @@ def first_news(state: ReplicaState) -> News:
         decided_op=state.commit_op,
         whole_op=OpNumber(state.whole_op),
         ts_us=state.head_ts_us,
+        format_level=state.table.format_level,
     )
 
 

@@ -51,6 +51,7 @@ class Seat(EngineLog):
     def __init__(self, below: Below, news: News, clock: Clock) -> None:
         super().__init__(GroupClock(below, clock), news.ts_us)
         self.role: Role = news.following
+        self.format_level = news.format_level
         self.reign = Reign(-1)
         """The reign that the tickets belong to, ended or not."""
         self.committed_op = news.reached.committed_op
@@ -236,6 +237,7 @@ class Seat(EngineLog):
     def _fall_back(self, role: Following) -> None:
         if isinstance(self.role, Leading):
             self._leave()
+        self.format_level = self._news.format_level
         self.role = self._followed = role
         self._on_role(role)
 
