@@ -1,0 +1,108 @@
+"""Three processes of `tests.support.order_replica`, each on the release or on this tree."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from click.testing import CliRunner, Result
+
+from fusee.cli.main import cli
+from tests.support.clusters import NAMES, free_addresses
+from tests.support.release import ROOT
+
+HANG_S = 180
+"""Only ends a test that hangs."""
+
+
+class OrderGroup:
+    """The processes, what they have printed, and the `fusee cluster` commands of this tree."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.addresses = free_addresses()
+        self.seeds = ",".join(self.addresses.values())
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def start(self, name: str, environment: dict[str, str] | None = None) -> None:
+        group = ",".join(f"{one}={address}" for one, address in self.addresses.items())
+        command = ["-m", "tests.support.order_replica", str(self.directory / name), name, group]
+        with (
+            (self.directory / f"{name}.out").open("ab") as out,
+            (self.directory / f"{name}.log").open("ab") as log,
+        ):
+            self.processes[name] = subprocess.Popen(
+                [sys.executable, *command],
+                cwd=ROOT,
+                env=environment or os.environ,
+                stdin=subprocess.PIPE,
+                stdout=out,
+                stderr=log,
+            )
+
+    def tell(self, name: str, command: str) -> None:
+        stdin = self.processes[name].stdin
+        assert stdin is not None
+        stdin.write(f"{command}\n".encode())
+        stdin.flush()
+
+    def stop(self, name: str) -> int:
+        """Let a replica close in good order; return its exit code."""
+        self.processes[name].communicate(timeout=HANG_S)
+        return self.processes.pop(name).returncode
+
+    def kill(self, name: str) -> None:
+        self.processes[name].kill()
+        self.stop(name)
+
+    def log(self, name: str) -> str:
+        return (self.directory / f"{name}.log").read_text()
+
+    def printed(self, word: str) -> list[list[str]]:
+        """Return the rest of each whole line that a replica has begun with a word."""
+        texts = [path.read_text() for path in self.directory.glob("*.out")]
+        lines = [line.split() for text in texts for line in text.split("\n")[:-1]]
+        return [line[1:] for line in lines if line[0] == word]
+
+    def results(self) -> dict[str, str]:
+        return dict(self.printed("result"))
+
+    def calls(self) -> list[list[str]]:
+        """Return the key and the input of each call of a step."""
+        return [line.split() for line in (self.directory / "calls").read_text().splitlines()]
+
+    def command(self, *arguments: str) -> Result:
+        return CliRunner().invoke(cli, ["cluster", *arguments, "--seed", self.seeds])
+
+    def document(self, *arguments: str) -> Any:
+        return json.loads(self.command(*arguments, "-o", "json").stdout)
+
+    def until(self, claim: Callable[[], object]) -> None:
+        deadline = time.monotonic() + HANG_S
+        while not claim():
+            assert time.monotonic() < deadline, "\n".join(self.log(name) for name in NAMES)
+            time.sleep(0.05)
+
+    def until_blank(self, *names: str) -> None:
+        self.until(lambda: all("belongs to no group yet" in self.log(name) for name in names))
+
+    def until_healthy(self) -> None:
+        self.until(lambda: self.command("status").exit_code == 0)
+
+
+@contextmanager
+def order_group(directory: Path) -> Iterator[OrderGroup]:
+    """Yield a group without processes; kill those that are left in the end."""
+    group = OrderGroup(directory)
+    try:
+        yield group
+    finally:
+        for name in list(group.processes):
+            group.kill(name)
