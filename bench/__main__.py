@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import argparse
 import importlib
-import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -76,7 +76,7 @@ def run(options: argparse.Namespace, place: Path) -> int:
     """Measure in a directory, print the table, return the exit code."""
     facts = describe(place)
     print(header(facts))
-    if said := warning(facts["foreign_cpu_before"], facts["load_average"][0]):
+    if said := warning(facts["foreign_cpu_before"]):
         print(said)
     if options.quick:
         print("--quick: a smoke test with short rounds; do not quote these figures")
@@ -93,7 +93,7 @@ def run(options: argparse.Namespace, place: Path) -> int:
         f"\n{facts['seconds']:.0f} s; meanwhile others used "
         f"{facts['foreign_cpu_during']:.0%} of the CPUs"
     )
-    if said := warning(facts["foreign_cpu_during"], os.getloadavg()[0]):
+    if said := warning(facts["foreign_cpu_during"]):
         print(said)
     if options.json is not None:
         save(options.json, facts, rows)
@@ -134,4 +134,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Clean up as for Ctrl-C.
     sys.exit(main())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import platform
+import subprocess
 import sys
 import time
 from pathlib import Path
@@ -77,6 +78,7 @@ def describe(directory: Path) -> dict[str, Any]:
     with RawWrites(directory) as raw:
         took = raw.write(500)
     return {
+        "commit": _commit(),
         "python": f"{platform.python_implementation()} {sys.version.split()[0]}",
         "cpu": f"{os.cpu_count()} x {_cpu_name()}",
         "system": f"{platform.system()} {platform.release()}",
@@ -89,6 +91,14 @@ def describe(directory: Path) -> dict[str, Any]:
         "foreign_cpu_before": foreign,
         "taken_at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
     }
+
+
+def _commit() -> str:
+    command = ["git", "-C", str(Path(__file__).parent), "describe", "--always", "--dirty"]
+    try:
+        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown"
 
 
 def _cpu_name() -> str:
@@ -114,12 +124,11 @@ def header(facts: dict[str, Any]) -> str:
     )
 
 
-def warning(foreign: float, load: float) -> str:
-    """What to say of a busy machine, nothing of a quiet one."""
-    if foreign <= FOREIGN_MAX and load <= (os.cpu_count() or 1) * 0.75:
+def warning(foreign: float) -> str:
+    """Return a warning if other programs used too much of the CPUs, and otherwise ""."""
+    if foreign <= FOREIGN_MAX:
         return ""
     return (
-        f"WARNING: the machine is busy (load {load:.1f}, others use {foreign:.0%} of the CPUs). "
-        "A process that wakes from a flush\nthen waits for a CPU, which distorts every figure. "
-        "Measure again when the machine is quiet."
+        f"WARNING: the machine is busy: other programs use {foreign:.0%} of the CPUs. A process "
+        "that wakes\nfrom a flush then waits for a CPU, which distorts every figure."
     )

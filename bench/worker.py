@@ -23,15 +23,26 @@ from pathlib import Path
 import fusee
 from bench.flat import FlatEngine
 from bench.stats import gaps, p50
-from bench.workload import RUN_STEPS, increment_async, stamps
 from fusee import Cluster, Context, Engine, workflow
+
+RUN_STEPS = 10
+"""Steps in each run of a throughput measurement."""
+
+stamps: list[int] = []
+"""The time of each call of `increment` in this process, in ns."""
+
+
+async def increment(value: int) -> int:
+    """Record the time, so that timings come from inside the step, and return the next value."""
+    stamps.append(time.perf_counter_ns())
+    return value + 1
 
 
 async def run_steps(ctx: Context, steps: int) -> int:
     """Run steps that each take the result of the one before."""
     value = 0
     for _ in range(steps):
-        value = await ctx.step(increment_async, value)
+        value = await ctx.step(increment, value)
     return value
 
 

@@ -80,9 +80,8 @@ def test_memory_is_refused_with_what_to_do() -> None:
 
 
 def test_a_busy_machine_is_warned_of() -> None:
-    assert warning(0.01, 0.1) == ""
-    assert "is busy" in warning(0.4, 0.1)
-    assert "is busy" in warning(0.0, 64.0 * 64)
+    assert warning(0.01) == ""
+    assert "is busy" in warning(0.4)
 
 
 def test_raw_writes_are_timed_one_by_one(tmp_path: Path) -> None:

@@ -1,0 +1,78 @@
+"""The engines under comparison and the pinned packages that they need."""
+
+from __future__ import annotations
+
+import platform
+from dataclasses import dataclass
+from typing import Literal
+
+
+@dataclass(frozen=True)
+class Component:
+    """Packages from one registry, installed into `<cache>/<name>`."""
+
+    name: str
+    registry: Literal["PyPI", "npm", "conda-forge"]
+    pins: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Contender:
+    """One engine in one configuration."""
+
+    name: str
+    """`<driver>-<variant>`: the module in `drivers/`, and the variant that it is asked to start."""
+    title: str
+    durability: str
+    """Where a step's result is before the next step starts."""
+    sdk: Component | None = None
+    """The virtual environment of its trials. Fusee runs in the current one."""
+    server: Component | None = None
+    nodes: int = 1
+
+    @property
+    def components(self) -> list[Component]:
+        """Everything that must be installed."""
+        return [component for component in (self.sdk, self.server) if component]
+
+
+RESTATE_PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
+_PSYCOPG = "psycopg[binary]==3.3.9"
+
+DBOS_SDK = Component("dbos-sdk", "PyPI", ("dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG))
+ABSURD_SDK = Component("absurd-sdk", "PyPI", ("absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG))
+RESTATE_SDK = Component("restate-sdk", "PyPI", ("restate-sdk==1.3.0", "hypercorn==0.18.0"))
+TEMPORAL_SDK = Component("temporal-sdk", "PyPI", ("temporalio==1.35.0",))
+POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
+TEMPORAL = Component("temporal", "conda-forge", ("temporalio-cli=1.7.0",))
+# Restate's platform packages hold only the programs. Its wrapper packages add install telemetry.
+RESTATE = Component(
+    "restate",
+    "npm",
+    (
+        f"@restatedev/restate-server-{RESTATE_PLATFORM}@1.7.12",
+        f"@restatedev/restatectl-{RESTATE_PLATFORM}@1.7.12",
+    ),
+)
+
+_IN_POSTGRESQL = "PostgreSQL, `synchronous_commit=on`"
+_IN_SQLITE_WAL = "SQLite WAL, `synchronous=FULL`"
+_IN_QUORUM = "its log, flushed on two of three nodes"
+
+CONTENDERS = (
+    Contender("fusee-local", "Fusee, local", "its log, flushed"),
+    Contender("dbos-sqlite", "DBOS, SQLite", _IN_SQLITE_WAL, DBOS_SDK),
+    Contender("dbos-postgresql", "DBOS, PostgreSQL", _IN_POSTGRESQL, DBOS_SDK, POSTGRESQL),
+    Contender("absurd-postgresql", "Absurd", _IN_POSTGRESQL, ABSURD_SDK, POSTGRESQL),
+    Contender("restate-single", "Restate, one node", "its log, flushed", RESTATE_SDK, RESTATE),
+    Contender("temporal-tuned", "Temporal, tuned", _IN_SQLITE_WAL, TEMPORAL_SDK, TEMPORAL),
+    Contender(
+        "temporal-default",
+        "Temporal, default",
+        "SQLite rollback journal, `synchronous=FULL`",
+        TEMPORAL_SDK,
+        TEMPORAL,
+    ),
+    Contender("fusee-replicated", "Fusee, three replicas", _IN_QUORUM, nodes=3),
+    Contender("restate-cluster", "Restate, three nodes", _IN_QUORUM, RESTATE_SDK, RESTATE, nodes=3),
+)

@@ -1,0 +1,25 @@
+"""One module for each engine. Each names its `Driver` subclass `DRIVER`."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+
+from bench.engines.servers import Servers
+
+
+class Driver(ABC):
+    """An engine that runs the workflow of `bench.engines.step`, with its steps in this process.
+
+    A driver has no method to stop: the trial ends its servers and then exits.
+    """
+
+    @abstractmethod
+    async def start(self, variant: str, servers: Servers) -> dict[str, str]:
+        """Start the engine. Return its versions and settings, read back where that is possible."""
+
+    @abstractmethod
+    async def run(self, number: int, steps: int) -> int:
+        """Run the workflow under a new number and return its result, the count of its steps."""
+
+    async def scale_up(self) -> None:  # noqa: B027
+        """Prepare for concurrent runs, if settings for that would slow down a lone run."""

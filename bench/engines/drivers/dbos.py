@@ -1,0 +1,73 @@
+"""DBOS, on SQLite or PostgreSQL.
+
+The workflow is synchronous and runs in a thread, which is DBOS's faster form. On SQLite, DBOS
+leaves the rollback journal on, at four flushes a commit. This driver switches to WAL with
+`synchronous=FULL`, which is as durable at one flush.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import sqlalchemy
+from dbos import DBOS
+
+from bench.engines.drivers import Driver
+from bench.engines.servers import Servers, start_postgresql
+from bench.engines.step import count_down
+
+THREADS = 16
+"""Fewer than the 20 connections of DBOS's pool, so that no workflow waits for a connection."""
+
+step = DBOS.step()(count_down)
+
+
+@DBOS.workflow()
+def chain(run: int, left: int) -> int:
+    """Run the steps."""
+    steps = 0
+    while left:
+        left = step(run, left)
+        steps += 1
+    return steps
+
+
+def _use_wal(settings: dict[str, str]) -> None:
+    """Configure each connection that DBOS opens, and note what SQLite reports back."""
+
+    def configure(connection: sqlite3.Connection, _record: Any) -> None:
+        for pragma, value in (("journal_mode", "WAL"), ("synchronous", "FULL")):
+            connection.execute(f"PRAGMA {pragma}={value}")
+            settings[pragma] = str(connection.execute(f"PRAGMA {pragma}").fetchone()[0])
+
+    sqlalchemy.event.listen(sqlalchemy.Engine, "connect", configure)
+
+
+class DbosDriver(Driver):
+    """The variants are `sqlite` and `postgresql`."""
+
+    async def start(self, variant: str, servers: Servers) -> dict[str, str]:
+        if variant == "sqlite":
+            url = f"sqlite:///{servers.directory}/dbos.sqlite"
+            settings = {"sqlite": sqlite3.sqlite_version}
+            _use_wal(settings)
+        else:
+            url, settings = await start_postgresql(servers)
+        config = {"name": "bench", "system_database_url": url, "enable_otlp": False}
+        DBOS(config={**config, "log_level": "ERROR"})
+        await asyncio.to_thread(DBOS.launch)
+        self._threads = ThreadPoolExecutor(THREADS)
+        return settings
+
+    async def scale_up(self) -> None:
+        """Fill the connection pool."""
+        await asyncio.gather(*(self.run(-1, 2) for _ in range(THREADS)))
+
+    async def run(self, number: int, steps: int) -> int:
+        return await asyncio.wrap_future(self._threads.submit(chain, number, steps))
+
+
+DRIVER = DbosDriver

@@ -1,0 +1,137 @@
+"""Restate, as one node or three, with its service in this process behind Hypercorn (HTTP/2).
+
+Restate flushes its log by default. With three nodes, a record is flushed on two before it counts.
+One partition replaces the default of 24: on a small machine it is faster and takes less memory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import sys
+from functools import partial
+from typing import Any
+
+import hypercorn
+import hypercorn.asyncio
+import restate
+
+from bench.engines.catalog import RESTATE_PLATFORM
+from bench.engines.drivers import Driver
+from bench.engines.servers import HOST, ServerError, Servers, run_tool
+from bench.engines.step import count_down_async
+from cluster.local.ports import free_ports
+
+NODE_CONFIG = """\
+cluster-name = "bench"
+node-name = "{name}"
+base-dir = {directory}
+listen-mode = "tcp"
+bind-ip = "{host}"
+bind-port = {port}
+advertised-host = "{host}"
+auto-provision = {provisions}
+default-num-partitions = 1
+default-replication = {copies}
+disable-telemetry = true
+log-filter = "warn"
+metadata-client.addresses = {peers}
+admin.bind-address = "{host}:{admin_port}"
+admin.disable-web-ui = true
+ingress.bind-address = "{host}:{ingress_port}"
+log-server.rocksdb-disable-wal-fsync = false
+"""
+
+service = restate.Service("Bench")
+
+
+@service.handler()
+async def chain(ctx: restate.Context, request: list[int]) -> int:
+    """Run the steps."""
+    (run, left), steps = request, 0
+    while left:
+        left = await ctx.run_typed("count_down", count_down_async, run=run, left=left)
+        steps += 1
+    return steps
+
+
+class JsonClient:
+    """A minimal HTTP/1.1 client that reuses connections, so that little client CPU is counted."""
+
+    def __init__(self, port: int) -> None:
+        self._port = port
+        self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
+
+    async def post(self, path: str, document: object) -> Any:
+        """Send a JSON document and return the decoded answer."""
+        connection = self._idle.pop() if self._idle else None
+        reader, writer = connection or await asyncio.open_connection(HOST, self._port)
+        body = json.dumps(document)
+        writer.write(
+            f"POST {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Type: application/json\r\n"
+            f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
+        head = await reader.readuntil(b"\r\n\r\n")
+        length = re.search(rb"(?i)content-length: *(\d+)", head)
+        answer = await reader.readexactly(int(length[1])) if length else b""
+        if length is None or not head.startswith(b"HTTP/1.1 2"):
+            writer.close()
+            raise ServerError(f"POST {path}: {(head + answer).decode()!r}")
+        self._idle.append((reader, writer))
+        return json.loads(answer)
+
+
+class RestateDriver(Driver):
+    """The variants are `single` and `cluster`."""
+
+    async def start(self, variant: str, servers: Servers) -> dict[str, str]:
+        nodes, copies = (3, 2) if variant == "cluster" else (1, 1)
+        server, restatectl = (
+            servers.cache / f"restate/node_modules/@restatedev/{name}-{RESTATE_PLATFORM}/bin/{name}"
+            for name in ("restate-server", "restatectl")
+        )
+        ports, admin_ports, ingress_ports = (free_ports(nodes) for _ in range(3))
+        peers = [f"http://{HOST}:{port}" for port in ports]
+        for node in range(nodes):
+            name = f"node-{node}"
+            config = servers.directory / f"{name}.toml"
+            text = NODE_CONFIG.format(
+                name=name, directory=json.dumps(str(servers.directory / name)), host=HOST,
+                port=ports[node], admin_port=admin_ports[node], ingress_port=ingress_ports[node],
+                peers=json.dumps(peers), provisions=json.dumps(node == 0), copies=copies,
+            )  # fmt: skip
+            config.write_text(text)
+            servers.start(name, [server, "--no-logo", "--config-file", config])
+
+        deployment = {"uri": self._serve()}
+        await servers.until_ready(
+            partial(JsonClient(admin_ports[0]).post, "/deployments", deployment)
+        )
+        self._ingress = JsonClient(ingress_ports[0])
+        await servers.until_ready(partial(self.run, -1, 1))
+        logs = await run_tool(restatectl, "--address", peers[0], "logs", "list")
+        return {"server": await run_tool(server, "--version"), "logs": logs}
+
+    def _serve(self) -> str:
+        """Serve the workflow and return its URL."""
+        address = f"{HOST}:{free_ports(1)[0]}"
+        config = hypercorn.Config.from_mapping(
+            bind=[address],
+            loglevel="ERROR",
+            # Hypercorn's default limits would hold up runs and close Restate's connection.
+            h2_max_concurrent_streams=2**31 - 1,
+            keep_alive_max_requests=sys.maxsize,
+        )
+        self._service = asyncio.create_task(
+            hypercorn.asyncio.serve(
+                restate.app([service]), config, shutdown_trigger=asyncio.Event().wait
+            )
+        )
+        return f"http://{address}"
+
+    async def run(self, number: int, steps: int) -> int:
+        return int(await self._ingress.post("/Bench/chain", [number, steps]))
+
+
+DRIVER = RestateDriver

@@ -1,0 +1,104 @@
+"""Temporal's development server on a SQLite file, with a worker in this process.
+
+`default` is the server as it comes. It polls its task queue 20 times a second, which sets the pace
+of a lone workflow. `tuned` lifts that limit, hands activities straight to the worker, and uses
+SQLite's WAL. Both are durable at each step. Local activities would not be, so neither uses them.
+
+The workflow sandbox is off in both, which saves Temporal an import for each run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import timedelta
+
+from temporalio import activity, workflow
+from temporalio.client import Client
+from temporalio.worker import UnsandboxedWorkflowRunner, Worker
+
+from bench.engines.drivers import Driver
+from bench.engines.servers import HOST, Servers, run_tool
+from bench.engines.step import count_down_async
+from cluster.local.ports import free_ports
+
+QUEUE = "bench"
+ACTIVITY_TIMEOUT = timedelta(seconds=60)
+TUNED_PRAGMAS = ("journal_mode=wal", "synchronous=full")
+TUNED_CONFIG = (
+    "system.enableActivityEagerExecution=true",
+    "system.enableEagerWorkflowStart=true",
+    *(
+        f"history.{queue}ProcessorMaxPoll{scope}RPS=100000"
+        for queue in ("transfer", "timer", "visibility")
+        for scope in ("", "Host")
+    ),
+)
+
+step = activity.defn(count_down_async)
+
+
+@workflow.defn
+class Chain:
+    """The workflow."""
+
+    @workflow.run
+    async def run(self, run: int, left: int) -> int:
+        """Run the steps."""
+        steps = 0
+        while left:
+            left = await workflow.execute_activity(
+                step, args=[run, left], start_to_close_timeout=ACTIVITY_TIMEOUT
+            )
+            steps += 1
+        return steps
+
+
+class TemporalDriver(Driver):
+    """The variants are `default` and `tuned`."""
+
+    async def start(self, variant: str, servers: Servers) -> dict[str, str]:
+        self._is_tuned = variant == "tuned"
+        pragmas, config = (TUNED_PRAGMAS, TUNED_CONFIG) if self._is_tuned else ((), ())
+        program = servers.cache / "temporal" / "bin" / "temporal"
+        port, http_port, metrics_port = free_ports(3)
+        command = [
+            program, "server", "start-dev", "--headless", "--log-level=error", f"--ip={HOST}",
+            f"--port={port}", f"--http-port={http_port}", f"--metrics-port={metrics_port}",
+            f"--db-filename={servers.directory / 'temporal.sqlite'}",
+            "--dynamic-config-value=frontend.enableServerVersionCheck=false",
+            *(f"--dynamic-config-value={value}" for value in config),
+            *(f"--sqlite-pragma={pragma}" for pragma in pragmas),
+        ]  # fmt: skip
+        servers.start("temporal", command)
+        self._client = await servers.until_ready(lambda: _connect(f"{HOST}:{port}"))
+        worker = Worker(
+            self._client,
+            task_queue=QUEUE,
+            workflows=[Chain],
+            activities=[step],
+            workflow_runner=UnsandboxedWorkflowRunner(),
+            max_concurrent_activities=200,
+            max_concurrent_workflow_tasks=200,
+        )
+        self._worker = asyncio.create_task(worker.run())
+        await self.run(-1, 1)
+        version = await run_tool(program, "--version")
+        return {"server": version, "pragmas": " ".join(pragmas), "config": " ".join(config)}
+
+    async def run(self, number: int, steps: int) -> int:
+        return await self._client.execute_workflow(
+            Chain.run,
+            args=[number, steps],
+            id=f"run-{number}",
+            task_queue=QUEUE,
+            request_eager_start=self._is_tuned,
+        )
+
+
+async def _connect(address: str) -> Client:
+    client = await Client.connect(address)
+    await client.count_workflows()  # Fails until the server has registered its namespace.
+    return client
+
+
+DRIVER = TemporalDriver

@@ -1,0 +1,134 @@
+"""The server processes of a trial. They listen on loopback and keep their data in its directory."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pwd
+import secrets
+import signal
+import subprocess
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from time import monotonic
+from typing import Any, TypeVar
+
+from cluster.local.ports import free_ports
+
+T = TypeVar("T")
+
+HOST = "127.0.0.1"
+START_TIMEOUT_S = 40.0
+
+
+class ServerError(Exception):
+    """A server or one of its tools failed. The message has the end of its output."""
+
+
+class Servers:
+    """Start child processes, wait until they answer, and end them."""
+
+    def __init__(self, directory: Path, cache: Path) -> None:
+        self.directory, self.cache = directory, cache
+        self._started: list[tuple[subprocess.Popen[bytes], Path, signal.Signals]] = []
+
+    def start(
+        self,
+        name: str,
+        command: Sequence[object],
+        *,
+        stop_signal: signal.Signals = signal.SIGKILL,
+        **options: Any,
+    ) -> None:
+        """Start a server. Its data is scratch, so by default it is ended with SIGKILL."""
+        log = self.directory / f"{name}.log"
+        with log.open("wb") as output:
+            process = subprocess.Popen(
+                list(map(str, command)), stdout=output, stderr=subprocess.STDOUT, **options
+            )
+        self._started.append((process, log, stop_signal))
+
+    async def until_ready(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Repeat an attempt until it succeeds. Give up at once if a server has exited."""
+        deadline = monotonic() + START_TIMEOUT_S
+        while True:
+            try:
+                return await attempt()
+            except Exception as error:
+                for process, log, _ in self._started:
+                    if process.poll() is not None:
+                        tail = log.read_text(errors="replace")[-1000:].strip()
+                        raise ServerError(f"{log.stem} has exited: {tail}") from error
+                if monotonic() > deadline:
+                    raise
+            await asyncio.sleep(0.1)
+
+    def close(self) -> None:
+        """End all servers and wait for them."""
+        for process, _, stop_signal in self._started:
+            process.send_signal(stop_signal)
+        for process, _, _ in self._started:
+            process.wait()
+
+
+async def run_tool(*command: object, **options: Any) -> str:
+    """Run a command to its end and return its output."""
+    done = await asyncio.to_thread(
+        subprocess.run, list(map(str, command)), capture_output=True, text=True, **options
+    )
+    if done.returncode:
+        raise ServerError(f"{Path(str(command[0])).name} failed: {done.stderr[-1000:].strip()}")
+    return str(done.stdout).strip()
+
+
+POSTGRESQL_SETTINGS = {
+    "fsync": "on",
+    "synchronous_commit": "on",
+    "full_page_writes": "on",
+    "shared_buffers": "256MB",
+    "max_wal_size": "2GB",
+}
+
+
+async def start_postgresql(servers: Servers) -> tuple[str, dict[str, str]]:
+    """Start a new PostgreSQL cluster. Return its URL and the settings that the server reports."""
+    tools, home = servers.cache / "postgresql" / "bin", servers.directory / "postgresql"
+    (port,), password = free_ports(1), secrets.token_hex(16)
+    home.mkdir(mode=0o700)
+    (home / "password").write_text(password)
+    account = _unprivileged_account(home)
+    try:
+        await run_tool(
+            tools / "initdb", "--pgdata", home / "data", "--username", "postgres", "--no-sync",
+            "--encoding", "UTF8", "--auth", "scram-sha-256", "--pwfile", home / "password",
+            cwd="/", **account,
+        )  # fmt: skip
+    except (PermissionError, ServerError) as error:
+        if not account:
+            raise
+        raise ServerError(
+            f"{error}. Under root, PostgreSQL runs as the user nobody, who must be able to reach "
+            "the directories of --cache and --dir"
+        ) from error
+    os.sync()  # Otherwise the kernel writes the new cluster's files during the measurement.
+    settings = POSTGRESQL_SETTINGS | {"listen_addresses": HOST, "unix_socket_directories": ""}
+    flags = [f"--{name}={value}" for name, value in settings.items()]
+    # Unlike SIGKILL, SIGQUIT lets the server release its shared memory.
+    command = [tools / "postgres", "-D", home / "data", "-p", port, *flags]
+    servers.start("postgresql", command, stop_signal=signal.SIGQUIT, cwd="/", **account)
+    url = f"postgresql://postgres:{password}@{HOST}:{port}/postgres"
+    names = ["server_version", "wal_sync_method", *POSTGRESQL_SETTINGS]
+    query = "SELECT " + ", ".join(f"current_setting('{name}')" for name in names)
+    values = await servers.until_ready(lambda: run_tool(tools / "psql", "-XAtc", query, url))
+    return url, dict(zip(names, values.split("|"), strict=True))
+
+
+def _unprivileged_account(home: Path) -> dict[str, Any]:
+    """Return subprocess options for PostgreSQL, which refuses to run as root."""
+    if os.geteuid() != 0:
+        return {}
+    nobody = pwd.getpwnam("nobody")
+    for path in (home, *home.iterdir()):
+        os.chown(path, nobody.pw_uid, nobody.pw_gid)
+    home.parent.chmod(0o711)
+    return {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}

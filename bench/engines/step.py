@@ -1,0 +1,48 @@
+"""The step function that every engine runs. All timestamps are taken inside it.
+
+Each driver defines the same workflow in its engine's SDK:
+
+    def workflow(run, left):
+        steps = 0
+        while left:
+            left = step(count_down, run, left)
+            steps += 1
+        return steps
+
+Each step takes the result of the one before, so the engine must make that result durable first.
+"""
+
+from __future__ import annotations
+
+import math
+from time import perf_counter
+
+
+class Recording:
+    """What the step function has seen in this process during the current phase."""
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self, deadline: float = math.inf) -> None:
+        """Forget all timestamps. After the deadline, each run ends at its next step."""
+        self.deadline = deadline
+        self.stamps: list[float] = []
+        self.last_step_at: dict[int, float] = {}
+
+
+recording = Recording()
+
+
+def count_down(run: int, left: int) -> int:
+    """Record the time and return the number of steps that the run has left after this one."""
+    now = perf_counter()
+    recording.stamps.append(now)
+    if left == 1:
+        recording.last_step_at[run] = now
+    return left - 1 if now < recording.deadline else 0
+
+
+async def count_down_async(run: int, left: int) -> int:
+    """Call `count_down`, for engines whose steps are coroutines."""
+    return count_down(run, left)

@@ -1,0 +1,70 @@
+"""One trial: start an engine on a new directory, run the phases, and write `result.json` there.
+
+python -m bench.engines.trial NAME DIRECTORY CACHE WINDOW_S SEED
+"""
+
+from __future__ import annotations
+
+import asyncio
+import importlib
+import json
+import os
+import resource
+import sys
+import traceback
+from contextlib import closing
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from time import perf_counter
+from typing import NoReturn
+
+from bench.engines.drivers import Driver
+from bench.engines.phases import Chain, Phases, Throughput
+from bench.engines.servers import Servers
+
+RESULT_FILE = "result.json"
+
+
+@dataclass
+class Samples:
+    """Everything that one trial measured."""
+
+    settings: dict[str, str]
+    chain: Chain
+    throughput: Throughput
+    latencies_us: dict[int, list[float]]
+    """By offered runs a second, for each load that the engine sustained."""
+    measuring_s: float
+    """The time spent in the phases, without starting the engine."""
+
+
+async def measure(name: str, servers: Servers, window_s: float, seed: int) -> Samples:
+    """Start the engine and measure it. Each load lasts one window, and the other phases two."""
+    module, _, variant = name.partition("-")
+    driver: Driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
+    settings = await driver.start(variant, servers)
+    phases, began = Phases(driver, servers.directory), perf_counter()
+    await phases.chain(window_s / 2)  # Warm-up.
+    chain = await phases.chain(2 * window_s)
+    throughput = await phases.throughput(2 * window_s)
+    latencies_us = await phases.rising_load(window_s, seed)
+    return Samples(settings, chain, throughput, latencies_us, perf_counter() - began)
+
+
+async def main(name: str, directory: str, cache: str, window_s: str, seed: str) -> NoReturn:
+    """Run the trial and exit at once: the last load leaves a backlog that need not be drained."""
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    try:
+        with closing(Servers(Path(directory), Path(cache))) as servers:
+            samples = await measure(name, servers, float(window_s), int(seed))
+            (servers.directory / RESULT_FILE).write_text(json.dumps(asdict(samples)))
+    except Exception:
+        traceback.print_exc()
+        sys.stderr.flush()
+        os._exit(1)
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    asyncio.run(main(*sys.argv[1:]))
