@@ -9,7 +9,7 @@ for d us, without the GIL, as a system call does.
 
 `thread + sleep` yields by time.sleep(0) after each turn, `thread + yield` by `yield_gil`.
 
-Run: python bench/submit_switch.py [SECONDS_EACH] [--turns N]
+Run: python -m bench.submit_switch [SECONDS_EACH] [--turns N]
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ import os
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import closing
+from functools import cached_property
 from itertools import count
 from pathlib import Path
 
@@ -103,9 +103,12 @@ class Worker:
 
     async def flat_chain_us(self, steps: int) -> float | None:
         """Return the same median for the flat yardstick, on the same disk."""
-        with closing(FlatEngine(self._directory.with_name("flat-log"))) as flat:
-            await flat.run(run_steps, next(self._ids), steps)  # Warms the new file and buffer.
-            return await _chain_us(lambda: flat.run(run_steps, next(self._ids), steps), steps)
+        flat = self._flat
+        return await _chain_us(lambda: flat.run(run_steps, next(self._ids), steps), steps)
+
+    @cached_property
+    def _flat(self) -> FlatEngine:
+        return FlatEngine(self._directory.with_name("flat-log"))
 
     async def steps_per_s(self, runs: int) -> float | None:
         """Start runs all at once and return the rate from the first start to the last result."""
