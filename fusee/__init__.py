@@ -18,6 +18,7 @@ if TYPE_CHECKING:
         Backlogged,
         BadQuery,
         CodeError,
+        ConfigError,
         DecodeError,
         DirectoryLocked,
         DirectoryRefused,
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
     from fusee.embed.handle import Run
     from fusee.engine.views import JournalEntry, RunInfo, RunStatus
     from fusee.record.failure import is_error
+    from fusee.runtime.config import ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal
@@ -83,13 +85,16 @@ __all__ = [
     "Backlogged",
     "BadQuery",
     "Cluster",
+    "ClusterConfig",
     "CodeError",
+    "ConfigError",
     "Context",
     "DecodeError",
     "DirectoryLocked",
     "DirectoryRefused",
     "EncodeError",
     "Engine",
+    "EngineConfig",
     "EngineError",
     "EngineStopped",
     "ForkedEngine",
@@ -152,6 +157,7 @@ _HOMES = {
     "fusee.embed.handle": ("Run",),
     "fusee.engine.views": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.record.failure": ("is_error",),
+    "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal"),

@@ -19,6 +19,7 @@ from fusee.embed.membership import assemble_member
 from fusee.embed.programs import Registry
 from fusee.io.clock import SystemClock
 from fusee.io.surroundings import Surroundings
+from fusee.runtime.config import EngineConfig
 
 if TYPE_CHECKING:
     from fusee import Cluster
@@ -53,7 +54,7 @@ def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engin
     return Engine(
         partial(assemble_member, Path(directory), cluster, around, opening),
         Registry(workflows),
-        on_stop="exit",
+        EngineConfig(on_stop="exit"),
         surroundings=around,
         opening=opening,
     )

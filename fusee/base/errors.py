@@ -57,6 +57,10 @@ class DirectoryLocked(EngineError):
         self.host = host
 
 
+class ConfigError(EngineError, ValueError):
+    """The configuration is wrong; the message names the line or the variable, and the fix."""
+
+
 class DirectoryRefused(EngineError):
     """The path cannot be opened as a Fusee directory; the message says why and what to do."""
 

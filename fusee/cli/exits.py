@@ -10,7 +10,13 @@ import click
 from fusee.admin.client import NoOwner, OwnerLost
 from fusee.admin.messages import RefusalKind, Refused
 from fusee.admin.refusals import refusal_of
-from fusee.base.errors import AcknowledgedDataLost, DirectoryLocked, EngineError, FuseeError
+from fusee.base.errors import (
+    AcknowledgedDataLost,
+    ConfigError,
+    DirectoryLocked,
+    EngineError,
+    FuseeError,
+)
 from fusee.node.offline import DirectoryChanged, NoFuseeDirectory
 
 
@@ -103,6 +109,8 @@ def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | No
         case AcknowledgedDataLost():
             places = "".join(f"\n  {place}" for place in error.positions)
             return CommandFailed(ExitCode.REFUSED, f"{error}{places}")
+        case ConfigError():
+            code = ExitCode.USAGE
         case DirectoryLocked():
             code = ExitCode.REFUSED
         case FuseeError():

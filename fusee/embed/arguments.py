@@ -1,75 +1,72 @@
-"""What `Engine.open` is given, checked before anything is opened."""
+"""Turn the arguments of `Engine.open` into a checked configuration, before anything is opened."""
 
 from __future__ import annotations
 
 import os
 import sys
 import sysconfig
+from dataclasses import asdict, replace
+from typing import TYPE_CHECKING, Any
 
-from fusee.base.addresses import HEALTH_PORT, split_address
-from fusee.base.durations import seconds
-from fusee.base.errors import EngineError
-from fusee.base.limits import BLOCKED_AFTER_S_MIN, JOURNAL_BYTES_MAX_MIN, OPERATIONS_MAX_MIN
-from fusee.io.surroundings import Surroundings
-from fusee.journal.machine import JournalLimits
-from fusee.sdk.retry import Duration
+from msgspec import UNSET
+
+from fusee.base.errors import ConfigError, EngineError
+from fusee.runtime.config import CLUSTER, MEMORY, EngineConfig, check_config
+from fusee.sdk.logs import logger
+
+if TYPE_CHECKING:
+    from fusee.embed.cluster import Cluster
+    from fusee.runtime.config import StrPath
+    from fusee.runtime.config_loader import LoadedConfig
+
+LOGGER = logger("fusee")
 
 
-def check_settings(sync_threads: int, async_steps: int, on_stop: str, wait: str) -> None:
-    """Refuse an interpreter that will not do, and what is wrong of the arguments used as given."""
+def resolve_config(
+    source: StrPath | EngineConfig | None, cluster: Cluster | None, **arguments: Any
+) -> tuple[EngineConfig, Cluster | None]:
+    """Return the configuration of an engine, and its cluster. Arguments win over `source`.
+
+    `arguments` are fields of `EngineConfig`, each of them `UNSET` if the caller left it out. A
+    caller that gives a directory and no source gets neither a file nor the environment.
+    """
     _check_python()
-    _check_counts(sync_threads=sync_threads, async_steps=async_steps)
-    _check_choice("on_stop", on_stop, "raise", "exit")
-    _check_choice("wait", wait, "listening", "ready")
+    given = {name: value for name, value in arguments.items() if value is not UNSET}
+    if "dir" in given and not os.fspath(given["dir"]):
+        raise ValueError("the path of the engine's directory is empty")
+    if isinstance(source, EngineConfig) or (source is None and "dir" in given):
+        config = replace(source or EngineConfig(), **given)
+        check_config(config)
+        return config, _checked_cluster(config, cluster)
+    # Imported here: an engine that is given a directory has no use for a TOML parser.
+    from fusee.runtime.config_loader import load_config
+
+    loaded = load_config(source)
+    for warning in loaded.warnings:
+        LOGGER.warning("%s", warning)
+    config = replace(loaded.config, **given)
+    check_config(config)
+    return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
 
 
-def surroundings_of(
-    memory_bytes: int, operations: int, size_bytes: int, step_processes: int | None = None
-) -> Surroundings:
-    """Return the real surroundings, with these limits for memory, journals and processes."""
-    _check_counts(memory_bytes=memory_bytes)
-    if step_processes is not None:
-        _check_counts(step_processes=step_processes)
-    for name, value, least in (
-        ("journal_operations", operations, OPERATIONS_MAX_MIN),
-        ("journal_bytes", size_bytes, JOURNAL_BYTES_MAX_MIN),
-    ):
-        if type(value) is not int or value < least:
-            raise ValueError(f"{name}={value!r}: a whole number of at least {least:,}")
-    limits = JournalLimits(operations, size_bytes)
-    return Surroundings(
-        memory_bytes=memory_bytes, journal_limits=limits, step_processes=step_processes
-    )
+def cluster_of(loaded: LoadedConfig) -> Cluster | None:
+    """Return the cluster that a file or the environment describes. Raises `ConfigError`."""
+    try:
+        return _checked_cluster(loaded.config, None)
+    except ValueError as error:
+        origins = [place for key, place in loaded.origins.items() if key.startswith(f"{CLUSTER}.")]
+        raise ConfigError(f"[{CLUSTER}] ({', '.join(origins)}): {error}") from None
 
 
-def health_address_of(health: str | bool) -> tuple[str, int] | None:
-    """Return where probes are answered, None if nowhere."""
-    if isinstance(health, bool):
-        return ("127.0.0.1", HEALTH_PORT) if health else None
-    return split_address(health, HEALTH_PORT)
+def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster | None:
+    if cluster is None and config.cluster is not None:
+        # Imported here: an engine that is alone needs neither sockets nor TLS.
+        from fusee.embed.cluster import Cluster
 
-
-def blocked_limit_s(blocked_after: Duration | None) -> float | None:
-    """Return how long code may keep the loop without a warning, None for ever."""
-    if blocked_after is None:
-        return None
-    limit_s = seconds(blocked_after)
-    if limit_s < BLOCKED_AFTER_S_MIN:
-        raise ValueError(
-            f"blocked_after={blocked_after!r}: at least {BLOCKED_AFTER_S_MIN:g} s, or None"
-        )
-    return limit_s
-
-
-def _check_counts(**counts: int) -> None:
-    for name, value in counts.items():
-        if type(value) is not int or value < 1:
-            raise ValueError(f"{name}={value!r}: a whole number of at least 1")
-
-
-def _check_choice(name: str, value: str, first: str, second: str) -> None:
-    if value not in (first, second):
-        raise ValueError(f"{name}={value!r}: {first!r} or {second!r}")
+        cluster = Cluster(**asdict(config.cluster))
+    if cluster is not None and os.fspath(config.dir) == MEMORY:
+        raise ValueError("a replica of a cluster needs a directory: its promises must survive it")
+    return cluster
 
 
 def _check_python() -> None:

@@ -13,6 +13,7 @@ from fusee.base.durations import to_us
 from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
 from fusee.base.names import LABEL
 from fusee.io.tls import Tls, TlsFiles
+from fusee.runtime.config import tls_files_of
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.state import Timing
 
@@ -27,7 +28,8 @@ class Cluster:
     cluster's. certificates: the directory that has `ca.pem`, `<me>.pem` and `<me>.key`, as
     `fusee cluster certs` makes them. listen: what to bind, default this replica's own address.
     plain: True talks without TLS, for networks that are secured otherwise; on loopback that
-    needs no word.
+    needs no word. cert_file, key_file, ca_file: the three PEM files by name, instead of the
+    directory or to override one of its files.
 
     silence_timeout: how long backups wait for a silent primary before they replace it, from 150 ms
     to one hour. It matters for a host that hangs; a killed process is noticed at once.
@@ -51,6 +53,9 @@ class Cluster:
         plain: bool = False,
         silence_timeout: str | timedelta | float = "1s",
         max_silence_timeout: str | timedelta | float | None = None,
+        cert_file: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
     ) -> None:
         """Raises ValueError for what cannot be a group."""
         for label in (name, *replicas):
@@ -71,13 +76,15 @@ class Cluster:
         self.replicas = dict(replicas)
         self.listen = None if listen is None else split_address(listen)
         self.certificates = None if certificates is None else Path(certificates)
+        files = tls_files_of(me, certificates, cert_file, key_file, ca_file)
+        self.tls_files = None if files is None else TlsFiles(*files)
         self.timing = _timing(silence_timeout, max_silence_timeout)
         self._plain = plain
         self.check_secured(replicas)
 
     def check_secured(self, replicas: Mapping[str, str]) -> None:
         """Raise ValueError if these addresses need TLS, and neither it nor `plain` was given."""
-        if self.certificates is not None or self._plain:
+        if self.tls_files is not None or self._plain:
             return
         far = [
             f"replica {name} is not on this machine"
@@ -95,10 +102,7 @@ class Cluster:
 
     def tls(self) -> Tls | None:
         """Return what secures the connections, None without certificates. Raises `TlsRefused`."""
-        if self.certificates is None:
-            return None
-        place = self.certificates
-        return Tls(TlsFiles(place / f"{self.me}.pem", place / f"{self.me}.key", place / "ca.pem"))
+        return None if self.tls_files is None else Tls(self.tls_files)
 
 
 def _timing(silence: str | timedelta | float, limit: str | timedelta | float | None) -> Timing:

@@ -8,9 +8,12 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from msgspec import UNSET, UnsetType
 
 import fusee
+from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
 from fusee.base.errors import (
@@ -20,21 +23,8 @@ from fusee.base.errors import (
     OutcomeUnknown,
     UnknownWorkflow,
 )
-from fusee.base.limits import (
-    ASYNC_STEPS_MAX,
-    BLOCKED_AFTER_S,
-    JOURNAL_BYTES_MAX,
-    MEMORY_BYTES,
-    OPERATIONS_MAX,
-    SYNC_THREADS_MAX,
-)
 from fusee.base.names import check_id
-from fusee.embed.arguments import (
-    blocked_limit_s,
-    check_settings,
-    health_address_of,
-    surroundings_of,
-)
+from fusee.embed.arguments import resolve_config
 from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble_memory
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run, RunClient
@@ -44,6 +34,8 @@ from fusee.embed.programs import Registry
 from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
 from fusee.record.kinds import Started
+from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
+from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.retry import Duration
 from fusee.sdk.workflow import Workflow
 
@@ -56,9 +48,6 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
-MEMORY = ":memory:"
-Wait = Literal["listening", "ready"]
-
 
 class Engine(EngineCalls):
     """Runs workflows in this process, durably. Made by `Engine.open`, used with `async with`."""
@@ -67,58 +56,55 @@ class Engine(EngineCalls):
         self,
         assemble: Assemble,
         registry: Registry,
+        config: EngineConfig | None = None,
         *,
-        drain_s: float = 10.0,
-        sync_threads: int = SYNC_THREADS_MAX,
-        async_steps: int = ASYNC_STEPS_MAX,
-        on_stop: Literal["raise", "exit"] = "raise",
         has_admin: bool = True,
-        blocked_after_s: float | None = BLOCKED_AFTER_S,
         surroundings: Surroundings | None = None,
         opening: Opening | None = None,
-        health_address: tuple[str, int] | None = None,
         joins_group: bool = False,
-        wait: Wait = "listening",
     ) -> None:
+        self.config = config or EngineConfig()
+        """The settings in force, from the arguments, the environment, the file and the defaults."""
         self._assemble = assemble
         self._registry = registry
-        self._drain_s = drain_s
-        self._sync_threads = sync_threads
-        self._async_steps = async_steps
-        self._on_stop = on_stop
         self._has_admin = has_admin
-        self._blocked_after_s = blocked_after_s
         self._surroundings = surroundings or Surroundings()
         self._life: Life | None = None
         self._opening = opening or Opening()
-        self._health_address = health_address
+        self._systemd: SystemdNotifier | None = None
         self._health_server: HealthServer | None = None
         self._options = StartOptions()
         self._joins_group = joins_group
-        self._wait = wait
         self._founding: Founding | None = None
         """What opens an engine whose group may be founded later."""
 
     @staticmethod
     def open(
-        path: str | os.PathLike[str],
+        path: StrPath | UnsetType = UNSET,
         *,
         workflows: Iterable[Workflow[Any, Any]],
-        drain: Duration = 10.0,
-        sync_threads: int = SYNC_THREADS_MAX,
-        async_steps: int = ASYNC_STEPS_MAX,
-        memory_bytes: int = MEMORY_BYTES,
-        journal_operations: int = OPERATIONS_MAX,
-        journal_bytes: int = JOURNAL_BYTES_MAX,
-        on_stop: Literal["raise", "exit"] = "raise",
-        blocked_after: Duration | None = BLOCKED_AFTER_S,
+        config: StrPath | EngineConfig | None = None,
+        drain: Duration | UnsetType = UNSET,
+        sync_threads: int | UnsetType = UNSET,
+        async_steps: int | UnsetType = UNSET,
+        step_processes: int | UnsetType | None = UNSET,
+        memory_bytes: int | UnsetType = UNSET,
+        journal_operations: int | UnsetType = UNSET,
+        journal_bytes: int | UnsetType = UNSET,
+        on_stop: OnStop | UnsetType = UNSET,
+        blocked_after: Duration | UnsetType | None = UNSET,
         cluster: Cluster | None = None,
-        health: str | bool = False,
-        wait: Wait = "listening",
-        step_processes: int | None = None,
+        health: str | bool | UnsetType = UNSET,
+        wait: Wait | UnsetType = UNSET,
+        systemd_notify: bool | UnsetType = UNSET,
     ) -> Engine:
         """Return an engine on a directory, or on ":memory:"; enter it to open it.
 
+        Without `path`, every setting that is not an argument comes from the `FUSEE_*` variables,
+        then from `fusee.toml`, then from its default (docs/configuration.md). With `path`, no file
+        and no variable is read unless `config` is given too.
+
+        config: the file to read, or an `EngineConfig` to use instead of file and variables.
         workflows: those that it can start, and replay.
         drain: how long closing waits for step functions, default 10 s.
         sync_threads, async_steps: how many step functions run at a time, default 32 and 1,000.
@@ -137,43 +123,63 @@ class Engine(EngineCalls):
             the engine is closed. True is 127.0.0.1:7003. See also `Engine.health`.
         wait: with "ready" entering waits until the group answers calls, however long. With
             "listening" calls wait instead, 30 s at most: then `NotInitialised` or `NoQuorum`.
+        systemd_notify: report readiness and feed the watchdog of a `Type=notify` unit.
 
-        Argument errors are raised here; entering raises `DirectoryLocked`, `DirectoryRefused` and
-        `AcknowledgedDataLost`, and OSError where an address is taken.
+        Argument errors and `ConfigError` are raised here. Entering raises `DirectoryLocked`,
+        `DirectoryRefused` and `AcknowledgedDataLost`, and OSError where an address is taken.
         """
-        check_settings(sync_threads, async_steps, on_stop, wait)
-        around = surroundings_of(memory_bytes, journal_operations, journal_bytes, step_processes)
-        opening = Opening()
+        settings, cluster = resolve_config(
+            config,
+            cluster,
+            dir=path,
+            drain=drain,
+            sync_threads=sync_threads,
+            async_steps=async_steps,
+            step_processes=step_processes,
+            memory_bytes=memory_bytes,
+            journal_operations=journal_operations,
+            journal_bytes=journal_bytes,
+            on_stop=on_stop,
+            blocked_after=blocked_after,
+            health=health,
+            wait=wait,
+            systemd_notify=systemd_notify,
+        )
+        surroundings, opening = Surroundings(), Opening()
         return Engine(
-            _assemble(os.fspath(path), cluster, around, opening), Registry(workflows),
-            drain_s=seconds(drain), sync_threads=sync_threads, async_steps=async_steps,
-            on_stop=on_stop, blocked_after_s=blocked_limit_s(blocked_after), surroundings=around,
-            opening=opening, health_address=health_address_of(health),
-            joins_group=cluster is not None, wait=wait,
-        )  # fmt: skip
+            _assemble(os.fspath(settings.dir), cluster, surroundings, opening),
+            Registry(workflows),
+            settings,
+            surroundings=surroundings,
+            opening=opening,
+            joins_group=cluster is not None,
+        )
 
     # ------------------------------------------------------------ life
 
     async def __aenter__(self) -> Self:
         if self._life is not None:
             raise EngineError("this engine was opened before; call Engine.open again")
+        loop = asyncio.get_running_loop()
         self._life = Life(
-            asyncio.get_running_loop(),
+            loop,
             self._assemble,
             self._registry,
+            self.config,
             self._surroundings,
-            sync_threads=self._sync_threads,
-            async_steps=self._async_steps,
-            exit_on_stop=self._on_stop == "exit",
             has_admin=self._has_admin,
-            blocked_after_s=self._blocked_after_s,
         )
         self._serve_health()
+        if self.config.systemd_notify:
+            self._systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
+            self._systemd.report_opening()
         try:
             await self._open(self._life)
         except BaseException:
-            self._end_health()
+            self._end_reports()
             raise
+        if self._systemd is not None:
+            self._systemd.report_ready()
         return self
 
     async def _open(self, life: Life) -> None:
@@ -184,7 +190,7 @@ class Engine(EngineCalls):
         from fusee.embed.founding import Founding
 
         self._founding = Founding(life, self._opening)
-        await self._founding.begin(is_ready=self._wait == "ready")
+        await self._founding.begin(is_ready=self.config.wait == "ready")
 
     async def __aexit__(
         self,
@@ -205,12 +211,14 @@ class Engine(EngineCalls):
         functions get half of the drain; what is cut off runs again on the next primary.
         """
         if self._life is not None:
+            if self._systemd is not None:
+                self._systemd.report_closing()
             try:
                 if self._founding is not None:
                     await self._founding.end()
-                await self._life.close(self._drain_s if drain is None else seconds(drain))
+                await self._life.close(seconds(self.config.drain if drain is None else drain))
             finally:
-                self._end_health()  # Last of all: probes are told that the engine closes.
+                self._end_reports()  # Last of all: probes are told that the engine closes.
 
     @property
     def stopped(self) -> BaseException | None:
@@ -243,16 +251,18 @@ class Engine(EngineCalls):
         return Observer(self._opening, lambda: self._life, self._surroundings.clock, wake)
 
     def _serve_health(self) -> None:
-        if self._health_address is not None:
+        if (health := self.config.health) is not False:
             from fusee.admin.health_server import HealthServer
 
             server = HealthServer(self._observer(wake_loop(asyncio.get_running_loop())).look)
-            server.open(*self._health_address)
+            server.open(*split_address("127.0.0.1" if health is True else health, HEALTH_PORT))
             self._health_server = server
 
-    def _end_health(self) -> None:
+    def _end_reports(self) -> None:
         if self._health_server is not None:
             self._health_server.close()
+        if self._systemd is not None:
+            self._systemd.close()
 
     # ------------------------------------------------------------ calls
 
@@ -330,14 +340,10 @@ class Engine(EngineCalls):
 def _assemble(
     path: str, cluster: Cluster | None, surroundings: Surroundings, opening: Opening
 ) -> Assemble:
-    if not path:
-        raise ValueError("the path of the engine's directory is empty")
     if cluster is None:
         if path == MEMORY:
             return assemble_memory
         return functools.partial(assemble_directory, Path(path))
-    if path == MEMORY:
-        raise ValueError("a replica of a cluster needs a directory: its promises must survive it")
     # Loaded here: an engine that is alone needs neither sockets nor TLS.
     from fusee.embed.membership import assemble_member
 

@@ -52,6 +52,7 @@ class Filing:
         surroundings: Surroundings,
         wake: Wake,
         *,
+        memory_bytes: int,
         code: Sequence[tuple[str, str]],
         read: Callable[[OpNumber, int], Sequence[Batch]],
         known_op: Callable[[], int],
@@ -88,7 +89,7 @@ class Filing:
         self._loop = loop
         self._read, self._known_op = read, known_op
         self.slowing, self._marking = slowing, marking
-        self.budget = Budget(core, surroundings.memory_bytes)
+        self.budget = Budget(core, memory_bytes)
         self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""

@@ -15,24 +15,20 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import EngineStopped
 from fusee.embed.assembly import Assemble, Assembly
 from fusee.embed.client import Client
-from fusee.embed.filing import Filing
 from fusee.embed.gathering import Gathering
 from fusee.embed.housekeeping import Housekeeping
 from fusee.embed.last_flush import flush_rest
-from fusee.embed.marking import Marking
-from fusee.embed.owner import serve
 from fusee.embed.programs import Loader, Registry
 from fusee.embed.pump import Pump
-from fusee.embed.slowing import Slowing
-from fusee.embed.watchdog import Watchdog
+from fusee.embed.services import services_of
 from fusee.engine.commitlog import Stopped
 from fusee.engine.core import Core
 from fusee.engine.run import Run
 from fusee.engine.steps import keep_arrived
 from fusee.io.attempt import tell_cut_off
 from fusee.io.step_runner import StepRunner
-from fusee.io.upkeep import Upkeep
 from fusee.io.wakeup import wake_loop
+from fusee.journal.machine import JournalLimits
 from fusee.loop.gather import install_gather
 from fusee.loop.illegal import refuse
 from fusee.loop.ordered import check_ordered_set, install_ordered_set
@@ -43,12 +39,13 @@ from fusee.sdk.logs import logger
 from fusee.sdk.runlog import emit
 
 if TYPE_CHECKING:
-    from fusee.admin.server import AdminServer
     from fusee.embed.assembly import Membership
+    from fusee.embed.filing import Filing
     from fusee.embed.group_client import GroupClient
     from fusee.embed.member import Member
-    from fusee.embed.stored import Stored
     from fusee.io.surroundings import Surroundings
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.service import Service
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
@@ -74,30 +71,24 @@ class Life:
         loop: asyncio.AbstractEventLoop,
         assemble: Assemble,
         registry: Registry,
+        config: EngineConfig,
         surroundings: Surroundings,
         *,
-        sync_threads: int,
-        async_steps: int,
-        exit_on_stop: bool,
         has_admin: bool,
-        blocked_after_s: float | None,
     ) -> None:
+        self.loop = loop
+        self.wake_loop = wake_loop(loop)
         self.registry = registry
+        self.config = config
         self.surroundings = surroundings
+        self.has_admin = has_admin
         self.stopped: BaseException | None = None
-        self._loop = loop
-        self._wake_loop = wake_loop(loop)
         self._assemble = assemble
-        self._sync_threads = sync_threads
-        self._async_steps = async_steps
-        self._exit_on_stop = exit_on_stop
-        self._has_admin = has_admin
-        self._blocked_after_s = blocked_after_s
         self.member: Member | None = None
         """The engine's part in its group; None where nobody else can lead."""
         self.filing: Filing | None = None
-        self._watchdog: Watchdog | None = None
-        self._admin: AdminServer | None = None
+        self.services: list[Service] = []
+        """Those that have started, in that order."""
         self._closed = False
         self._end: asyncio.Future[None] = loop.create_future()
         self.was_opened = False
@@ -109,7 +100,7 @@ class Life:
         install_wait_for()
         install_gather()
         check_ordered_set()
-        assembled = self._assemble(self.surroundings.clock, self._wake_loop)
+        assembled = self._assemble(self.surroundings.clock, self.wake_loop)
         self.assembly = assembled if isinstance(assembled, Assembly) else await assembled
         release = self.assembly.release
         try:
@@ -117,17 +108,15 @@ class Life:
                 LOGGER.warning("%s", report)
             self._wire()
             release = self._finish
-            if self._blocked_after_s is not None:
-                self._watchdog = Watchdog(
-                    self.core.watch, self.surroundings, self._blocked_after_s, self._wake_loop
-                )
+            for service in services_of(self):
+                service.start()
+                self.services.append(service)
+            self.assembly.begin(self.note_space, self._on_store_news, self.pump.run_after)
             if self.member is None:
                 self._go_on()
             self.pump.wake()
-            if self.assembly.directory is not None and self._has_admin:
-                self._admin = serve(self, self.assembly.directory.path)
         except BaseException:
-            release()  # Nobody closes what he could not open.
+            release()  # `__aexit__` does not run when `__aenter__` fails.
             raise
         self.was_opened = True
 
@@ -139,15 +128,16 @@ class Life:
         self.core.parking.begin()
 
     def _wire(self) -> None:
-        assembly, loop, surroundings = self.assembly, self._loop, self.surroundings
-        threads = surroundings.make_threads(self._sync_threads, self._wake_loop)
+        assembly, loop, surroundings = self.assembly, self.loop, self.surroundings
+        threads = surroundings.make_threads(self.config.sync_threads, self.wake_loop)
         self._threads = threads
         self.runner = StepRunner(
             loop,
             threads,
             surroundings,
-            async_steps=self._async_steps,
-            sync_steps=self._sync_threads,
+            async_steps=self.config.async_steps,
+            sync_steps=self.config.sync_threads,
+            process_steps=self.config.step_processes,
             on_interrupt=self._interrupted,
             on_bug=assembly.node.stop,
         )
@@ -160,7 +150,7 @@ class Life:
             ).load,
             say=emit,
             wake=lambda: None,  # The pump, once there is one.
-            journal_limits=self.surroundings.journal_limits,
+            journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
         self.runner.bind(self.core)
         membership = assembly.membership
@@ -173,20 +163,9 @@ class Life:
             surroundings.entropy,
             None if membership is None else membership.log.confirm,
         )
-        self.upkeep = Upkeep(
-            assembly.log,
-            loop,
-            surroundings,
-            self._wake_loop,
-            assembly.node.stop,
-            self._tell_space,
-        )
         self._wire_pump()
         if membership is not None:
             self._join(membership)
-        if assembly.stored is not None:
-            self._file(assembly.stored)
-        assembly.begin(self._tell_space, self._on_store_news, self.pump.run_after)
 
     def _join(self, membership: Membership) -> None:
         """Follow the group, and let calls travel to whoever leads it."""
@@ -197,7 +176,7 @@ class Life:
             self.here,
             membership,
             self.registry,
-            self._loop,
+            self.loop,
             self.runner,
             clock=self.surroundings.clock,
             python=self.surroundings.python,
@@ -206,40 +185,10 @@ class Life:
         )
         self.client = self.member.client
 
-    def _file(self, stored: Stored) -> None:
-        """Keep the run store up to date, and take out of memory what only waits."""
-        surroundings, node, member = self.surroundings, self.assembly.node, self.member
-        self.filing = Filing(
-            self.core,
-            stored,
-            self._loop,
-            surroundings,
-            self._wake_loop,
-            code=self.registry.code,
-            read=node.read,
-            known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
-            slowing=Slowing(self._loop, node.slow, self.assembly.note_stuck),
-            on_savepoint=self.assembly.note_savepoint,
-            at_mark=partial(self.assembly.come_to_mark, stored.store_op),
-            marking=Marking(
-                node, stored.index, self._loop, self.assembly.mark_bytes, self.assembly.wants_mark
-            ),
-            is_ours=self._is_ours,
-        )
-        self.here.finding = self.filing.finding
-
-    def _go_on_with(self, member: Member) -> None:
-        """The group has moved on without this replica: know what the store of another one does."""
-        assert self.filing is not None, "members have a run store"
-        self.filing.close(is_replaced=True)
-        stored = self.assembly.exchange_store()
-        member.roles.begin_anew(stored.index)
-        self._file(stored)
-
     def _wire_pump(self) -> None:
         assembly, surroundings = self.assembly, self.surroundings
         self.pump = Pump(
-            self._loop,
+            self.loop,
             self.core,
             assembly.node,
             steps_in_flight=self.runner.in_flight,
@@ -252,11 +201,12 @@ class Life:
         )
         self.core.wake = self.pump.wake
         self.housekeeping = Housekeeping(
-            self._loop, assembly.node, partial(self.pump.guarded, self._keep_house)
+            self.loop, assembly.node, partial(self.pump.guarded, self._tick_services)
         )
         assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
 
-    def _tell_space(self, is_low: bool) -> None:
+    def note_space(self, is_low: bool) -> None:
+        """Refuse new runs while the disk is nearly full."""
         self.core.storage_full = is_low
 
     def _turned(self) -> None:
@@ -273,16 +223,9 @@ class Life:
         if self.here.waiting_for_room:
             self.here.room_again()
 
-    def _keep_house(self) -> None:
-        """Follow the group, feed the run store and look after the log's files."""
-        member, assembly = self.member, self.assembly
-        if member is not None:
-            if assembly.has_new_store and member.steps_back():
-                self._go_on_with(member)
-            member.look(is_slowed=self.filing is not None and self.filing.slowing.is_slowed)
-        if self.filing is not None:
-            self.filing.look()
-        self.upkeep.look()
+    def _tick_services(self) -> None:
+        for service in self.services:
+            service.tick()
 
     def _on_store_news(self) -> None:
         """Another replica's store has arrived, or another replica waits for a checkpoint."""
@@ -298,7 +241,7 @@ class Life:
         if self.assembly.directory is not None:
             self.assembly.directory.check_owner()
         loop = asyncio.get_running_loop()
-        if loop is not self._loop:
+        if loop is not self.loop:
             if in_workflow_code():
                 refuse("a call of an engine", "move it into ctx.step(...), or use ctx.external(id)")
             raise RuntimeError("the engine belongs to another event loop; call it there")
@@ -323,14 +266,14 @@ class Life:
         error.__cause__ = cause
         LOGGER.critical("the engine has stopped and its process should end: %s", repr_of(cause))
         self._tell_waiters(error)
-        if self._exit_on_stop:
+        if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
 
     def fail(self, error: BaseException) -> None:
         """The engine was to open while the application ran already, and could not."""
         self.stopped = error
         LOGGER.critical("the engine could not be opened and its process should end: %r", error)
-        if self._exit_on_stop:
+        if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
 
     def _tell_waiters(self, error: EngineStopped) -> None:
@@ -354,26 +297,26 @@ class Life:
         self._closed = True
         self.core.drain()
         try:
-            if self.stopped is None and self._is_ours():
+            if self.stopped is None and self.is_ours():
                 await self._drain(drain_s)
         finally:
             self._finish()
-            if self._admin is not None:
-                await self._admin.close()
+            for service in reversed(self.services):
+                await service.wait_closed()
 
-    def _is_ours(self) -> bool:
+    def is_ours(self) -> bool:
         """Whether this is the process that opened the directory, not a child forked later."""
         directory = self.assembly.directory
         return directory is None or directory.is_owner
 
     async def _drain(self, drain_s: float) -> None:
         """Let running functions finish, then cut them off; write what they brought."""
-        deadline = self._loop.time() + drain_s
+        deadline = self.loop.time() + drain_s
         try:
             if self.member is not None:
                 # Half of the time: all runs of the group wait for this (HO-3).
                 await self.member.handover.leave(drain_s / 2)
-            await self.runner.idle(deadline - self._loop.time())
+            await self.runner.idle(deadline - self.loop.time())
         finally:
             tell_cut_off(self.runner.running, "closing; it runs again after the next open")
             self.runner.stop()
@@ -387,16 +330,9 @@ class Life:
         with ExitStack() as releases:
             releases.callback(self._end.set_result, None)
             releases.callback(self.assembly.release)
-            if self.filing is not None:
-                releases.callback(self.assembly.withhold_for, self.filing.store)
-                releases.callback(self.filing.close)
-            releases.callback(self.upkeep.close)
+            for service in self.services:
+                releases.callback(service.close)
             releases.callback(self._threads.close)
-            releases.callback(self.runner.close)
-            if self._watchdog is not None:
-                releases.callback(self._watchdog.close)
-            if self._admin is not None:
-                self._admin.shut()  # Before the lock: the next owner makes a socket of its own.
             self.pump.close()
             self.housekeeping.close()
             self.runner.stop()

@@ -284,11 +284,10 @@ def _tell_blank(cluster: Cluster, opening: Opening) -> None:
     opening.is_blank = True
     if opening.on_blank is not None:
         opening.on_blank()
-    place = cluster.certificates
+    files = cluster.tls_files
     secured = (
-        f" --tls-cert {place / cluster.me}.pem --tls-key {place / cluster.me}.key"
-        f" --tls-ca {place / 'ca.pem'}"
-        if place is not None
+        f" --tls-cert {files.certificate} --tls-key {files.key} --tls-ca {files.authority}"
+        if files is not None
         else ""
     )
     LOGGER.warning(

@@ -65,6 +65,7 @@ class StepRunner:
         *,
         async_steps: int,
         sync_steps: int,
+        process_steps: int | None,
         on_interrupt: Callable[[BaseException], None],
         on_bug: Callable[[BaseException], None],
     ) -> None:
@@ -87,7 +88,7 @@ class StepRunner:
         self._admission: LagAdmission | None = None
         self._processes: StepProcesses | None = None
         """Made for the first step that needs it."""
-        self._processes_max = surroundings.step_processes
+        self._processes_max = process_steps
         self._clock = surroundings.clock
         self._attempts: dict[Attempt, None] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()

@@ -15,11 +15,10 @@ from random import Random
 from threading import Event, Thread
 from typing import TYPE_CHECKING, Any, Protocol
 
-from fusee.base.limits import MEMORY_BYTES, TURNS_PER_ITERATION_MAX
+from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.clock import SystemClock
 from fusee.io.giving_way import GivingWay
 from fusee.io.threads import StepThreads
-from fusee.journal.machine import USUAL_LIMITS, JournalLimits
 
 if TYPE_CHECKING:
     from contextvars import Context
@@ -134,9 +133,6 @@ class Surroundings:
     random: Random = field(default_factory=Random)
     """Spreads retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
-    step_processes: int | None = None
-    """How many worker processes run steps with `process=True`. None is one for each usable CPU;
-    with 0 these steps run like other sync steps, as the simulator needs it."""
     run_aside: Callable[[Callable[[], None], str], Aside] = thread_aside
     run_apart: Callable[[Callable[[], None], str], Aside] = thread_apart
     """For what may take minutes, and can wait for a thread."""
@@ -146,10 +142,6 @@ class Surroundings:
     """How long to trust that nobody sets the wall clock: due times are looked at so often."""
     park_after_s: float = 5.0
     """Code that has waited for so long leaves memory, at the latest after twice as long."""
-    memory_bytes: int = MEMORY_BYTES
-    """What the runs in memory may take; above it those leave that have waited longest."""
-    journal_limits: JournalLimits = USUAL_LIMITS
-    """A run that would pass them is held."""
     turns_max: int = TURNS_PER_ITERATION_MAX
     """So many turns, and timers, before the application's own tasks have their turn."""
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")

@@ -20,6 +20,7 @@ from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.engine import Engine
 from fusee.engine.run import Run
 from fusee.io.surroundings import Surroundings
+from fusee.runtime.config import EngineConfig
 from fusee.testing.cold import among, make_loop, make_threads
 from fusee.testing.device import PowerLost
 from fusee.testing.process_device import ProcessDevice
@@ -93,9 +94,13 @@ class Process:
         self.engine = Engine(
             self._assemble,
             registry,
-            drain_s=world.settings.drain_s,
-            sync_threads=world.settings.sync_threads,
-            async_steps=world.settings.async_steps,
+            EngineConfig(
+                drain=world.settings.drain_s,
+                sync_threads=world.settings.sync_threads,
+                async_steps=world.settings.async_steps,
+                step_processes=0,  # Such steps run like other sync steps here.
+                memory_bytes=world.settings.memory_bytes,
+            ),
             has_admin=False,
             surroundings=self._surroundings(),
         )
@@ -180,14 +185,12 @@ class Process:
             entropy=self.random.randbytes,
             random=self.random,
             make_threads=self._make_threads,
-            step_processes=0,
             run_aside=self._run_aside,
             run_apart=self._run_aside,
             give_way=lambda: None,
             look_aside=NotLooking,
             clock_look_s=self.world.settings.clock_look_s,
             park_after_s=self.world.settings.park_after_s,
-            memory_bytes=self.world.settings.memory_bytes,
             turns_max=self.world.settings.turns_max,
             function_of=partial(self.world.function_of, self),
             python="3.x",

@@ -33,6 +33,7 @@ from fusee.engine.commitlog import (
 )
 from fusee.engine.dues import Dues
 from fusee.log.batch import build_batch
+from fusee.runtime.config import EngineConfig
 from fusee.store.opening import open_database
 from fusee.store.places import MemoryPlace
 from fusee.testing.scheduler import START_US
@@ -346,7 +347,7 @@ class Group:
                 membership=membership,
             )
 
-        seat.engine = Engine(assemble, Registry(workflows), drain_s=0.0, **options)
+        seat.engine = Engine(assemble, Registry(workflows), EngineConfig(drain=0.0), **options)
         async with seat.engine:
             self.seats.append(seat)
             yield seat

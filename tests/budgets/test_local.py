@@ -19,6 +19,7 @@ from fusee.io.file_device import FileDevice
 from fusee.io.methods import candidate_methods
 from fusee.io.surroundings import Surroundings, run_here
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.config import EngineConfig
 from fusee.store.places import FilePlace
 from tests.support.call_counts import CallCounts, counted_calls
 from tests.support.counting import count_up
@@ -64,8 +65,8 @@ def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCount
     engine = Engine(
         assemble,
         Registry([count_up]),
+        EngineConfig(blocked_after=None),
         has_admin=False,
-        blocked_after_s=None,
         surroundings=surroundings,
     )
 

@@ -13,6 +13,7 @@ from fusee import Engine, EngineStopped, StorageFull
 from fusee.base.errors import DirectoryLocked
 from fusee.base.limits import STORAGE_RESERVE_BYTES
 from fusee.embed.assembly import abandon
+from fusee.embed.services import LogMaintenanceService
 from fusee.io.directory import Directory
 from fusee.io.file_device import FileDevice
 from fusee.io.methods import Method
@@ -30,6 +31,11 @@ FAILURES = [
     pytest.param({"error": errno.EIO, "landed_bytes": 1 << 20}, id="failed flush"),
 ]
 INLINE_NS, THREAD_NS = 100_000, 500_000
+
+
+def upkeep_of(engine):
+    services = engine.life.services
+    return next(one for one in services if isinstance(one, LogMaintenanceService))._upkeep
 
 
 @pytest.mark.parametrize("flush_ns", [INLINE_NS, THREAD_NS], ids=["inline", "thread"])
@@ -176,10 +182,10 @@ def test_an_engine_whose_files_are_removed_or_replaced_stops(tmp_path, change):
         async with Engine.open(path, workflows=shop.workflows(UncheckedService())) as engine:
             await engine.run(shop.chain, "before", 1)
             path.rename(tmp_path / "moved")  # To move them is no harm.
-            engine.life.upkeep._look_again()
+            upkeep_of(engine)._look_again()
             await engine.run(shop.chain, "moved", 1)
             change(tmp_path / "moved")
-            engine.life.upkeep._look_again()
+            upkeep_of(engine)._look_again()
             with pytest.raises(EngineStopped, match="was removed, or replaced, while an engine"):
                 await engine.run(shop.chain, "after", 1)
 
@@ -197,13 +203,13 @@ def test_starts_are_refused_before_the_disk_is_full_and_open_runs_finish():
             await engine.start(shop.book, "book", 1)
             run = await engine.start(shop.order, "anna", "anna")
             device.free = STORAGE_RESERVE_BYTES - 1
-            engine.life.upkeep._look_at_space()
+            upkeep_of(engine)._look_at_space()
             with pytest.raises(StorageFull, match="192 MiB free"):
                 await engine.start(shop.chain, "chain", 1)
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
             device.free = STORAGE_RESERVE_BYTES
-            engine.life.upkeep._look_at_space()
+            upkeep_of(engine)._look_at_space()
             await engine.run(shop.chain, "chain", 1)
 
     asyncio.run(main())
@@ -237,7 +243,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
             device.is_spent = False
-            engine.life.upkeep._plan_again()
+            upkeep_of(engine)._plan_again()
             async with asyncio.timeout(300):
                 while engine.life.core.storage_full:
                     await asyncio.sleep(0)

@@ -16,6 +16,7 @@ from fusee.embed.programs import Registry
 from fusee.io.clock import SystemClock
 from fusee.io.dev_certificates import Authority
 from fusee.io.surroundings import Surroundings
+from fusee.runtime.config import EngineConfig
 from fusee.wire.operators import Drain
 from tests.admin.scrapes import Scrape
 from tests.support.aio import in_loop
@@ -57,8 +58,8 @@ async def test_a_blocked_loop_is_told_while_it_is_blocked():
     engine = Engine(
         assemble_memory,
         Registry([doubled]),
+        EngineConfig(health=f"127.0.0.1:{port}"),
         surroundings=Surroundings(clock=clock),
-        health_address=("127.0.0.1", port),
     )
     async with engine:
         # From here on the loop stands still: `probe` blocks it, as code that computes does.

@@ -15,6 +15,7 @@ from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
 from fusee.engine.budget import WAITING_BYTES, weight_of
 from fusee.io.surroundings import Surroundings
+from fusee.runtime.config import EngineConfig
 from tests.support.aio import in_loop, spin
 from tests.support.worlds import StillClock
 
@@ -34,11 +35,10 @@ class Crowd:
         self.engine = Engine(
             assemble_memory,
             Registry(workflows),
-            drain_s=0.0,
+            EngineConfig(drain=0.0, memory_bytes=room_for * (WAITING_BYTES + 300)),
             surroundings=Surroundings(
                 clock=self.clock,
                 park_after_s=1e9,
-                memory_bytes=room_for * (WAITING_BYTES + 300),
             ),
         )
 

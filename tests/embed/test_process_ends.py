@@ -15,6 +15,7 @@ pytestmark = pytest.mark.real
 FAILING = """
 import asyncio, functools, sys
 from fusee import Engine, EngineStopped
+from fusee.runtime.config import EngineConfig
 from fusee.embed.assembly import assemble_on
 from fusee.embed.programs import Registry
 from tests.support.counting import count_up
@@ -23,7 +24,8 @@ from tests.support.crash_device import CrashDevice, Failure
 async def main():
     device = CrashDevice()
     registry = Registry([count_up])
-    engine = Engine(functools.partial(assemble_on, device, None), registry, on_stop=sys.argv[1])
+    config = EngineConfig(on_stop=sys.argv[1])
+    engine = Engine(functools.partial(assemble_on, device, None), registry, config)
     async with engine:
         await engine.run(count_up, "one", 3)
         device.failure = Failure(device.call_count + 1)

@@ -21,6 +21,7 @@ from fusee.embed.programs import Registry
 from fusee.io.directory import Directory
 from fusee.io.file_device import FileDevice
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.current import current_step
 from fusee.sdk.workflow import Workflow
 from tests.real import load, sequences
@@ -141,7 +142,7 @@ class Victim:
             assemble = functools.partial(assemble_directory, Path(options.directory))
         else:
             assemble = self._assemble
-        return Engine(assemble, Registry(self._workflows), drain_s=3.0)
+        return Engine(assemble, Registry(self._workflows), EngineConfig(drain=3.0))
 
     def _assemble(self, clock: Any, wake: Any) -> Assembly:
         options = self.options

@@ -13,7 +13,6 @@ from typing import Any, Never
 from cluster.local.ports import free_ports
 from fusee import Cluster, Engine
 from fusee.admin.caller import ask
-from fusee.base.addresses import split_address
 from fusee.embed.assembly import Opening
 from fusee.embed.membership import MemberAssembly, assemble_member
 from fusee.embed.programs import Registry
@@ -23,6 +22,7 @@ from fusee.io.founding import Founded, new_member
 from fusee.io.log_files import NewGroup, format_directory
 from fusee.io.surroundings import Surroundings
 from fusee.log.superblock import Member
+from fusee.runtime.config import EngineConfig
 from fusee.vr.state import Timing
 from fusee.wire.operators import Answer, AskStanding, HandOver, Standing
 from tests.support.timings import PATIENT
@@ -82,10 +82,9 @@ class Replicas:
         engine = Engine(
             partial(assemble_member, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
-            drain_s=0.2,
+            EngineConfig(drain=0.2, health=self.health.get(name, False)),
             surroundings=around,
             opening=opening,
-            health_address=split_address(self.health[name]) if name in self.health else None,
             joins_group=True,
         )
         self.engines[name] = await engine.__aenter__()

@@ -13,6 +13,7 @@ from fusee.io.directory import Directory
 from fusee.io.file_log import FileLog
 from fusee.io.log_files import NewGroup
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice
 from tests.support.ledger import UncheckedService
@@ -49,4 +50,4 @@ def engine_of(
 ) -> Engine:
     """Return an engine of some workflows on a device."""
     assemble = functools.partial(assemble_on, device, directory, sizes=sizes)
-    return Engine(assemble, Registry(workflows), drain_s=drain_s)
+    return Engine(assemble, Registry(workflows), EngineConfig(drain=drain_s))

@@ -11,6 +11,7 @@ from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
 from fusee.io.submitter import OnDone, Submitter
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice
 from tests.support.engines import formatted
@@ -45,7 +46,7 @@ class SlowDisk:
         self._due = 0
 
     def engine(self, workflows: Iterable[Workflow[Any, Any]], **options: Any) -> Engine:
-        return Engine(self._assemble, Registry(workflows), drain_s=1.0, **options)
+        return Engine(self._assemble, Registry(workflows), EngineConfig(drain=1.0), **options)
 
     def _assemble(self, clock: Any, wake: Any) -> Assembly:
         make = functools.partial(assemble_on, self.device, None, sizes=SMALL)

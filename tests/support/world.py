@@ -23,6 +23,7 @@ from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
 from fusee.log.segment import SegmentSizes
 from fusee.node.local_node import LocalNode
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice, Death, Failure
 from tests.support.facts import facts_of
@@ -98,7 +99,7 @@ class World:
 
     async def _live(self) -> bool:
         asyncio.get_running_loop().set_exception_handler(_ignore_power_lost)
-        engine = self.engine = Engine(self.assemble, self._registry, drain_s=5.0)
+        engine = self.engine = Engine(self.assemble, self._registry, EngineConfig(drain=5.0))
         has_finished = False
         async with engine:
             try:

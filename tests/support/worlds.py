@@ -31,6 +31,7 @@ from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.record.group import Group, decode_records, decode_section, encode_section
 from fusee.record.kinds import AnyRecord, Completed, Delivered
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.workflow import Workflow
 from fusee.vr.ready import Ready
 from fusee.vr.restart import on_recovered, on_view_persisted
@@ -225,9 +226,7 @@ async def opened(
     world.engine = Engine(
         world.assemble,
         Registry(workflows),
-        drain_s=drain,
-        sync_threads=sync_threads,
-        async_steps=async_steps,
+        EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps),
         surroundings=surroundings,
     )
     async with world.engine:

@@ -1,0 +1,159 @@
+"""The services of an open engine, and the list that says which ones it has.
+
+To add a part that lives as long as the engine, write a `Service` and add it to `services_of`.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.durations import seconds
+from fusee.embed.filing import Filing
+from fusee.embed.marking import Marking
+from fusee.embed.owner import serve
+from fusee.embed.slowing import Slowing
+from fusee.embed.watchdog import Watchdog
+from fusee.io.upkeep import Upkeep
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.admin.server import AdminServer
+    from fusee.embed.life import Life
+    from fusee.embed.member import Member
+    from fusee.embed.stored import Stored
+
+
+def services_of(life: Life) -> list[Service]:
+    """Return the services of an engine whose core is wired, in the order in which they start."""
+    assembly, config = life.assembly, life.config
+    services: list[Service] = []
+    if assembly.stored is not None:
+        services.append(RunStoreService(life, assembly.stored))
+    services.append(LogMaintenanceService(life))
+    if config.blocked_after is not None:
+        services.append(WatchdogService(life, seconds(config.blocked_after)))
+    if assembly.directory is not None and life.has_admin:
+        services.append(AdminSocketService(life, assembly.directory.path))
+    return services
+
+
+class RunStoreService(Service):
+    """Keeps the run store up to date, and a backup's run table with it."""
+
+    _filing: Filing
+
+    def __init__(self, life: Life, stored: Stored) -> None:
+        self._life = life
+        self._first_store = stored
+
+    def start(self) -> None:
+        """Begin to feed the store that the engine was opened with."""
+        self._feed(self._first_store)
+        del self._first_store  # Another replica's store may take its place.
+
+    def tick(self) -> None:
+        """Follow the group, and hand what is committed to the store."""
+        member = self._life.member
+        if member is not None:
+            if self._life.assembly.has_new_store and member.steps_back():
+                self._exchange_store(member)
+            member.look(is_slowed=self._filing.slowing.is_slowed)
+        self._filing.look()
+
+    def close(self) -> None:
+        """Make the store durable. If its disk hangs, the directory stays locked."""
+        try:
+            self._filing.close()
+        finally:
+            self._life.assembly.withhold_for(self._filing.store)
+
+    def _exchange_store(self, member: Member) -> None:
+        """The group has moved on without this replica: go on with the store of another one."""
+        self._filing.close(is_replaced=True)
+        stored = self._life.assembly.exchange_store()
+        member.roles.begin_anew(stored.index)
+        self._feed(stored)
+
+    def _feed(self, stored: Stored) -> None:
+        life = self._life
+        assembly, node, member, loop = life.assembly, life.assembly.node, life.member, life.loop
+        self._filing = life.filing = Filing(
+            life.core,
+            stored,
+            loop,
+            life.surroundings,
+            life.wake_loop,
+            memory_bytes=life.config.memory_bytes,
+            code=life.registry.code,
+            read=node.read,
+            known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
+            slowing=Slowing(loop, node.slow, assembly.note_stuck),
+            on_savepoint=assembly.note_savepoint,
+            at_mark=partial(assembly.come_to_mark, stored.store_op),
+            marking=Marking(node, stored.index, loop, assembly.mark_bytes, assembly.wants_mark),
+            is_ours=life.is_ours,
+        )
+        life.here.finding = self._filing.finding
+
+
+class LogMaintenanceService(Service):
+    """Prepares segments of a standalone log, and watches the free space of its disk."""
+
+    def __init__(self, life: Life) -> None:
+        self._upkeep = Upkeep(
+            life.assembly.log,
+            life.loop,
+            life.surroundings,
+            life.wake_loop,
+            life.assembly.node.stop,
+            life.note_space,
+        )
+
+    def tick(self) -> None:
+        self._upkeep.look()
+
+    def close(self) -> None:
+        self._upkeep.close()
+
+
+class WatchdogService(Service):
+    """Warns about code that blocks the application's loop."""
+
+    _watchdog: Watchdog
+
+    def __init__(self, life: Life, blocked_after_s: float) -> None:
+        self._life = life
+        self._blocked_after_s = blocked_after_s
+
+    def start(self) -> None:
+        life = self._life
+        self._watchdog = Watchdog(
+            life.core.watch, life.surroundings, self._blocked_after_s, life.wake_loop
+        )
+
+    def close(self) -> None:
+        self._watchdog.close()
+
+
+class AdminSocketService(Service):
+    """Answers the `fusee` command at `owner.sock`."""
+
+    def __init__(self, life: Life, directory: Path) -> None:
+        self._life = life
+        self._directory = directory
+        self._server: AdminServer | None = None
+
+    def start(self) -> None:
+        self._server = serve(self._life, self._directory)
+
+    def close(self) -> None:
+        """Remove the socket before the lock goes: the next owner makes a socket of its own."""
+        if self._server is not None:
+            self._server.shut()
+
+    async def wait_closed(self) -> None:
+        if self._server is not None:
+            await self._server.close()

@@ -1,0 +1,1 @@
+"""What surrounds an open engine: its configuration, its services, and the systemd protocol."""

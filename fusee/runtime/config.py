@@ -1,0 +1,228 @@
+"""`EngineConfig`: every setting of an engine, wherever its value comes from.
+
+To add a setting, add a field here and a row to docs/configuration.md. The file, the environment,
+`fusee config` and the JSON Schema all follow from the fields.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import MISSING, dataclass, field, fields
+from pathlib import Path
+from typing import Any, Literal
+
+from fusee.base.errors import ConfigError
+from fusee.base.limits import (
+    ASYNC_STEPS_MAX,
+    BLOCKED_AFTER_S,
+    BLOCKED_AFTER_S_MIN,
+    JOURNAL_BYTES_MAX,
+    JOURNAL_BYTES_MAX_MIN,
+    MEMORY_BYTES,
+    OPERATIONS_MAX,
+    OPERATIONS_MAX_MIN,
+    SYNC_THREADS_MAX,
+)
+from fusee.runtime import setting_types as types
+from fusee.runtime.setting_types import SettingType
+from fusee.sdk.retry import Duration
+
+CLUSTER = "cluster"
+"""The table of a file that holds `ClusterConfig`."""
+MEMORY = ":memory:"
+StrPath = str | os.PathLike[str]
+OnStop = Literal["raise", "exit"]
+Wait = Literal["listening", "ready"]
+
+
+def _setting(kind: SettingType, description: str, default: object = MISSING) -> Any:
+    return field(default=default, metadata={"type": kind, "description": description})
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterConfig:
+    """The `[cluster]` table of a configuration. Its fields are the arguments of `Cluster`."""
+
+    me: str = _setting(types.TEXT, "The name of this replica.")
+    replicas: Mapping[str, str] = _setting(
+        types.REPLICAS, "The names and addresses of all one, three or five replicas."
+    )
+    name: str = _setting(types.TEXT, "The name of the cluster.", "fusee")
+    listen: str | None = _setting(
+        types.ADDRESS, "The address to bind, if not this replica's own.", None
+    )
+    certificates: StrPath | None = _setting(
+        types.PATH, "A directory with ca.pem, <me>.pem and <me>.key.", None
+    )
+    cert_file: StrPath | None = _setting(types.PATH, "This replica's certificate (PEM).", None)
+    key_file: StrPath | None = _setting(types.PATH, "The certificate's private key (PEM).", None)
+    ca_file: StrPath | None = _setting(types.PATH, "The cluster's authority (PEM).", None)
+    plain: bool = _setting(types.BOOLEAN, "Talk to other machines without TLS.", False)
+    silence_timeout: Duration = _setting(
+        types.duration(), "How long backups wait for a silent primary before they replace it.", "1s"
+    )
+    max_silence_timeout: Duration | None = _setting(
+        types.duration(), "How far back-off may lengthen that; by default to 60 s.", None
+    )
+
+    def tls_files(self) -> tuple[Path, Path, Path] | None:
+        """Return the certificate, its key and the authority, or None without TLS."""
+        files = self.cert_file, self.key_file, self.ca_file
+        return tls_files_of(self.me, self.certificates, *files)
+
+
+def tls_files_of(
+    me: str,
+    certificates: StrPath | None,
+    cert_file: StrPath | None,
+    key_file: StrPath | None,
+    ca_file: StrPath | None,
+) -> tuple[Path, Path, Path] | None:
+    """Return a replica's certificate, key and authority; a named file wins over the directory.
+
+    Returns None without TLS. Raises `ConfigError` if only some of the files are known.
+    """
+    if certificates is not None:
+        place = Path(certificates)
+        cert_file = cert_file or place / f"{me}.pem"
+        key_file = key_file or place / f"{me}.key"
+        ca_file = ca_file or place / "ca.pem"
+    if cert_file and key_file and ca_file:
+        return Path(cert_file), Path(key_file), Path(ca_file)
+    if cert_file or key_file or ca_file:
+        raise ConfigError("cert_file, key_file and ca_file belong together: give all three")
+    return None
+
+
+@dataclass(frozen=True, kw_only=True)
+class EngineConfig:
+    """The settings of an engine; docs/configuration.md describes each one.
+
+    `Engine.open` builds it from its arguments, the `FUSEE_*` variables and `fusee.toml`. Pass one
+    as `config=` to use it instead of the variables and the file.
+    """
+
+    dir: StrPath = _setting(types.PATH, 'The data directory, or ":memory:".', ".fusee")
+    health: str | bool = _setting(
+        types.HEALTH, "Where probes and metrics are served; true is 127.0.0.1:7003.", False
+    )
+    on_stop: OnStop = _setting(
+        types.choice("raise", "exit"),
+        "What follows when the engine stops: calls raise, or the process exits with code 70.",
+        "raise",
+    )
+    systemd_notify: bool = _setting(
+        types.BOOLEAN, "Report readiness and feed the watchdog if NOTIFY_SOCKET is set.", False
+    )
+    wait: Wait = _setting(
+        types.choice("listening", "ready"),
+        "Whether opening a replica returns when it listens, or when its group answers calls.",
+        "listening",
+    )
+    drain: Duration = _setting(
+        types.duration(), "How long closing waits for running step functions.", 10.0
+    )
+    sync_threads: int = _setting(
+        types.whole_number(1), "How many sync step functions run at a time.", SYNC_THREADS_MAX
+    )
+    async_steps: int = _setting(
+        types.whole_number(1), "How many async step functions run at a time.", ASYNC_STEPS_MAX
+    )
+    step_processes: int | None = _setting(
+        types.whole_number(1),
+        "How many worker processes run steps with process=True; by default one for each CPU.",
+        None,
+    )
+    memory_bytes: int = _setting(
+        types.size(1), "Above this estimate, runs that wait leave memory.", MEMORY_BYTES
+    )
+    journal_operations: int = _setting(
+        types.whole_number(OPERATIONS_MAX_MIN),
+        "A run with more operations is held.",
+        OPERATIONS_MAX,
+    )
+    journal_bytes: int = _setting(
+        types.size(JOURNAL_BYTES_MAX_MIN), "A run with a larger journal is held.", JOURNAL_BYTES_MAX
+    )
+    blocked_after: Duration | None = _setting(
+        types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
+        "How long code may block the event loop before a warning shows its stack.",
+        BLOCKED_AFTER_S,
+    )
+    cluster: ClusterConfig | None = None
+    """Makes the engine one replica of a group."""
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """One key of the configuration."""
+
+    key: str
+    """As in a file, with its table: "cluster.me"."""
+    type: SettingType
+    description: str
+    default: Any
+
+    @property
+    def is_required(self) -> bool:
+        """Whether its table cannot do without it."""
+        return self.default is MISSING
+
+    @property
+    def variable(self) -> str:
+        """The environment variable that sets it."""
+        return "FUSEE_" + self.key.upper().replace(".", "_")
+
+    def value_in(self, config: EngineConfig) -> Any:
+        """Return its value, or its default where the configuration has no such table."""
+        table, _, name = self.key.rpartition(".")
+        return getattr(getattr(config, table) if table else config, name, self.default)
+
+    def check(self, value: object) -> None:
+        """Raise ValueError, or TypeError for a duration of another type, if a value is wrong."""
+        if value is None and self.default is None:
+            return
+        try:
+            self.type.check(value)
+        except ValueError as error:
+            raise ValueError(f"{self.key}={value!r}: {error}") from None
+        except TypeError as error:
+            raise TypeError(f"{self.key}={value!r}: {error}") from None
+
+
+SETTINGS = {
+    prefix + one.name: Setting(
+        prefix + one.name, one.metadata["type"], one.metadata["description"], one.default
+    )
+    for prefix, table in (("", EngineConfig), (f"{CLUSTER}.", ClusterConfig))
+    for one in fields(table)
+    if one.metadata
+}
+
+
+def check_config(config: EngineConfig) -> None:
+    """Check each value by itself. `Cluster` checks how those of its table fit together."""
+    for setting in SETTINGS.values():
+        value = setting.value_in(config)
+        if value is not MISSING:
+            setting.check(value)
+
+
+def json_schema() -> dict[str, Any]:
+    """Return the JSON Schema of `fusee.toml`."""
+
+    def table(prefix: str) -> dict[str, Any]:
+        properties: dict[str, Any] = {}
+        for key, one in SETTINGS.items():
+            owner, _, name = key.rpartition(".")
+            if owner == prefix:
+                default = {} if one.default in (None, MISSING) else {"default": one.default}
+                properties[name] = {"description": one.description, **one.type.schema, **default}
+        # Nothing is required: the environment may supply any key.
+        return {"type": "object", "properties": properties, "additionalProperties": False}
+
+    schema = table("")
+    schema["properties"][CLUSTER] = table(CLUSTER)
+    dialect = "https://json-schema.org/draft/2020-12/schema"
+    return {"$schema": dialect, "title": "fusee.toml", **schema}

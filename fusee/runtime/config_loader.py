@@ -1,0 +1,217 @@
+"""Read an `EngineConfig` from `fusee.toml` and the `FUSEE_*` variables.
+
+A variable wins over the file, and the file over the default. Every error names the line or the
+variable, and what to write instead.
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+import tomllib
+from dataclasses import dataclass
+from difflib import get_close_matches
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
+
+from fusee.base.errors import ConfigError
+from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, ClusterConfig, EngineConfig
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from fusee.runtime.config import Setting, StrPath
+
+CONFIG_VARIABLE = "FUSEE_CONFIG"
+DEFAULT_FILES = (Path("fusee.toml"), Path("/etc/fusee/fusee.toml"))
+"""Without `config=` and `FUSEE_CONFIG`, the first of these that exists is read."""
+DEFAULT_ORIGIN = "default"
+_COMMAND_VARIABLES = {
+    CONFIG_VARIABLE,
+    "FUSEE_SEED",
+    "FUSEE_TLS_CERT",
+    "FUSEE_TLS_KEY",
+    "FUSEE_TLS_CA",
+}
+_TABLE_HEADER = re.compile(r"\s*\[+([^\]]*)\]")
+
+
+@dataclass(frozen=True, slots=True)
+class LoadedConfig:
+    """A configuration, and where it came from."""
+
+    config: EngineConfig
+    file: Path | None
+    origins: Mapping[str, str]
+    """For each key that was set, its variable, or its file and line."""
+    warnings: tuple[str, ...]
+    """About variables that look like misspelt settings."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    setting: Setting
+    value: Any
+    origin: str
+
+
+def load_config(
+    file: StrPath | None = None, environment: Mapping[str, str] = os.environ
+) -> LoadedConfig:
+    """Read the configuration; `file` replaces the one that would be found. Raises `ConfigError`."""
+    path = _find_file(file, environment)
+    entries = [*(_file_entries(path) if path else ()), *_environment_entries(environment)]
+    winners = {entry.setting.key: entry for entry in entries}
+    for entry in winners.values():
+        try:
+            entry.setting.check(entry.value)
+        except (ValueError, TypeError) as error:
+            raise ConfigError(f"{entry.origin}: {error}") from None
+    values = {key: entry.value for key, entry in winners.items() if "." not in key}
+    config = EngineConfig(**values, cluster=_cluster_of(winners))
+    origins = {key: entry.origin for key, entry in winners.items()}
+    return LoadedConfig(config, path, origins, tuple(_misspelt_variables(environment)))
+
+
+def _find_file(file: StrPath | None, environment: Mapping[str, str]) -> Path | None:
+    named = file or environment.get(CONFIG_VARIABLE)
+    if named:
+        return Path(named).expanduser()
+    return next((path for path in DEFAULT_FILES if os.path.exists(path)), None)
+
+
+def _cluster_of(entries: Mapping[str, _Entry]) -> ClusterConfig | None:
+    own = {key: entry for key, entry in entries.items() if key.startswith(f"{CLUSTER}.")}
+    if not own:
+        return None
+    for setting in SETTINGS.values():
+        if setting.is_required and setting.key not in own:
+            first = next(iter(own.values()))
+            raise ConfigError(
+                f"{first.origin} sets {first.setting.key}, so {setting.key} is needed too: add it"
+                f" to the table [{CLUSTER}], or set {setting.variable}"
+            )
+    return ClusterConfig(**{key.partition(".")[2]: entry.value for key, entry in own.items()})
+
+
+def _converted(setting: Setting, value: object, base: Path | None) -> Any:
+    """Return a value in the type of its field. `base` is where relative paths start."""
+    if not isinstance(value, str):
+        return value
+    if setting.type.is_path and value and value != MEMORY:
+        path = os.path.expanduser(value)
+        return path if base is None else str(base / path)
+    return setting.type.parse(value.strip())
+
+
+# ------------------------------------------------------------ the environment
+
+
+def _environment_entries(environment: Mapping[str, str]) -> Iterator[_Entry]:
+    for setting in SETTINGS.values():
+        # An empty variable counts as unset, which is what shells and Compose files mean by it.
+        if text := environment.get(setting.variable, "").strip():
+            yield _Entry(setting, _converted(setting, text, None), setting.variable)
+
+
+def _misspelt_variables(environment: Mapping[str, str]) -> Iterator[str]:
+    """An unknown variable is no error: Kubernetes sets some for a service that is named fusee."""
+    known = {setting.variable for setting in SETTINGS.values()} | _COMMAND_VARIABLES
+    for name in sorted(environment):
+        if name.startswith("FUSEE_") and name not in known:
+            for nearest in get_close_matches(name, known, n=1, cutoff=0.88):
+                yield f"the variable {name} is not a setting; did you mean {nearest}?"
+
+
+# ------------------------------------------------------------ the file
+
+
+def _file_entries(path: Path) -> Iterator[_Entry]:
+    text = _read_text(path)
+    lines = text.split("\n")
+    try:
+        document = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigError(_syntax_message(path, lines, str(error))) from None
+    except RecursionError:
+        raise ConfigError(f"{path}: a value is nested too deeply; no setting needs that") from None
+    for key, value in _flattened(document):
+        line = _line_of(key, lines)
+        origin = f"{path}:{line}" if line else str(path)
+        if key not in SETTINGS:
+            raise ConfigError(f"{origin}: unknown key {key!r}; {_advice_for(key)}")
+        setting = SETTINGS[key]
+        yield _Entry(setting, _converted(setting, value, path.absolute().parent), origin)
+
+
+def _read_text(path: Path) -> str:
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise ConfigError(
+            f"cannot read the configuration file {path}: {error.strerror}. Correct the path or the"
+            f" permissions, or name another file with {CONFIG_VARIABLE}"
+        ) from None
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        return data.decode("utf-16" if is_utf16 else "utf-8-sig").replace("\r\n", "\n")
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"{path}:{line}: this is not UTF-8; save the file as UTF-8") from None
+
+
+def _flattened(document: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    for key, value in document.items():
+        if key == CLUSTER and isinstance(value, dict):
+            table = cast("dict[str, Any]", value)
+            yield from ((f"{CLUSTER}.{name}", inner) for name, inner in table.items())
+        else:
+            yield key, value
+
+
+def _line_of(key: str, lines: list[str]) -> int | None:
+    """Return the first line that sets a key or its inline table; `tomllib` keeps no positions."""
+    table = ""
+    for number, line in enumerate(lines, 1):
+        if header := _TABLE_HEADER.match(line):
+            table = written = re.sub(r"[\s\"']", "", header[1])
+        else:
+            name = re.sub(r"[\s\"']", "", line.partition("=")[0])
+            written = f"{table}.{name}" if table else name
+        is_inline_table = not header and written == key.partition(".")[0]
+        if written == key or written.startswith(f"{key}.") or is_inline_table:
+            return number
+    return None
+
+
+def _advice_for(key: str) -> str:
+    table, _, name = key.rpartition(".")
+    if key == CLUSTER:
+        return f"write it as a table, [{CLUSTER}]"
+    if table and name in SETTINGS:
+        return f"move it above the line [{table}]"
+    if f"{CLUSTER}.{name}" in SETTINGS:
+        return f"move it below the line [{CLUSTER}]"
+    by_name = {one.rpartition(".")[2]: one for one in (*SETTINGS, CLUSTER)}
+    nearest = get_close_matches(name.lower().replace("-", "_"), by_name, n=1, cutoff=0.5)
+    if nearest:
+        return f"did you mean {by_name[nearest[0]]!r}?"
+    return "`fusee config schema` lists the keys"
+
+
+def _syntax_message(path: Path, lines: list[str], error: str) -> str:
+    found = re.search(r" \(at line (\d+), column \d+\)", error)
+    number = int(found[1]) if found else len(lines)
+    line, reason = lines[number - 1], error.partition(" (at ")[0]
+    if re.search("[“”‘’]", line):
+        fix = 'replace the typographic quotes with straight ones (")'
+    elif re.search(r"=\s*(True|False)\b", line):
+        fix = "write true and false in lower case"
+    elif "overwrite" in reason or "twice" in reason:
+        fix = "keep only one of the two definitions"
+    elif "\\" in line:
+        fix = "put text that has backslashes into single quotes"
+    else:
+        fix = 'write key = value, with text, durations and addresses in quotes: drain = "10s"'
+    return f"{path}:{number}: invalid TOML ({reason}); {fix}"

@@ -1,0 +1,23 @@
+"""The interface of the parts that live as long as an open engine."""
+
+from __future__ import annotations
+
+
+class Service:
+    """A part that the engine starts, gives time for upkeep, and closes.
+
+    The engine keeps its services in a list. It starts and ticks them in that order, and closes
+    those that have started in the reverse order. All calls come from the application's loop.
+    """
+
+    def start(self) -> None:
+        """Begin. If this raises, the engine does not open, and `close` is not called."""
+
+    def tick(self) -> None:
+        """Do upkeep. Called every 50 ms or so while the engine works, and never while it idles."""
+
+    def close(self) -> None:
+        """Release everything, within a bounded time and without raising."""
+
+    async def wait_closed(self) -> None:
+        """Wait for what `close` has left to finish on the loop."""

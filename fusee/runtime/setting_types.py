@@ -1,0 +1,163 @@
+"""The types of settings: how each is read from text, checked, and described in the schema."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, cast
+
+from fusee.base.addresses import HEALTH_PORT, split_address
+from fusee.base.durations import seconds
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_BOOLEANS = {
+    **dict.fromkeys(("true", "yes", "on", "1"), True),
+    **dict.fromkeys(("false", "no", "off", "0"), False),
+}
+_NO_VALUE = ("none", "off", "false", "never")
+_SIZE = re.compile(r"([0-9][0-9_]*(?:\.[0-9]+)?) *(?:([kmgt])(i?)b?|b)?", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class SettingType:
+    """One type of setting."""
+
+    label: str
+    """Its name in the reference."""
+    schema: Mapping[str, Any]
+    """The JSON Schema of its values in a file."""
+    check: Callable[[Any], object]
+    """Raises ValueError or TypeError, which says what would be right."""
+    parse: Callable[[str], Any] = str
+    """Converts the text of a variable or of a TOML string. Returns other text for `check`."""
+    is_path: bool = False
+    """In a file, a relative path starts at the directory of that file."""
+
+
+def _require(is_right: bool, expected: str) -> None:
+    if not is_right:
+        raise ValueError(expected)
+
+
+def _parse_boolean(text: str) -> bool | str:
+    return _BOOLEANS.get(text.lower(), text)
+
+
+def _parse_whole_number(text: str) -> int | str:
+    return int(text) if re.fullmatch(r"[0-9]+(_[0-9]+)*", text) else text
+
+
+def _parse_size(text: str) -> int | str:
+    found = _SIZE.fullmatch(text)
+    if found is None:
+        return text
+    number, prefix, is_binary = found.groups()
+    factor: int = (1024 if is_binary else 1000) ** (" kmgt".index(prefix.lower()) if prefix else 0)
+    return round(float(number.replace("_", "")) * factor)
+
+
+def _parse_duration(text: str) -> float | str:
+    return float(text) if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text) else text
+
+
+def _parse_replicas(text: str) -> dict[str, str] | str:
+    pairs = [part.partition("=") for part in text.split(",") if part.strip()]
+    replicas = {name.strip(): address.strip() for name, _, address in pairs}
+    return replicas if len(replicas) == len(pairs) and all(replicas.values()) else text
+
+
+def _check_replicas(value: object) -> None:
+    expected = 'a table such as { a = "10.0.0.1:7001" }, or text such as "a=10.0.0.1:7001,b=..."'
+    _require(isinstance(value, Mapping), f"{expected}, with each name once")
+    for address in cast("Mapping[str, object]", value).values():
+        _check_address(address)
+
+
+def _check_address(value: object) -> None:
+    _require(isinstance(value, str), 'an address such as "10.0.0.1:7001"')
+    split_address(str(value))
+
+
+def _check_health(value: object) -> None:
+    _require(isinstance(value, bool | str), 'true, false, or an address such as "0.0.0.0:7003"')
+    if isinstance(value, str):
+        split_address(value, HEALTH_PORT)
+
+
+def _check_path(value: object) -> None:
+    _require(isinstance(value, str | os.PathLike), "a path")
+    _require(value != "", "the path is empty")
+
+
+def whole_number(least: int) -> SettingType:
+    """Return the type of a count."""
+    expected = f"a whole number of at least {least:,}"
+    return SettingType(
+        "number",
+        {"type": "integer", "minimum": least},
+        lambda value: _require(type(value) is int and value >= least, expected),
+        _parse_whole_number,
+    )
+
+
+def size(least: int) -> SettingType:
+    """Return the type of a number of bytes, which a file or a variable may write as "512MiB"."""
+    schema = {"type": ["integer", "string"], "minimum": least}
+    return SettingType("size", schema, whole_number(least).check, _parse_size)
+
+
+def duration(least_s: float = 0.0) -> SettingType:
+    """Return the type of a duration."""
+    return SettingType(
+        "duration",
+        {"type": ["number", "string"]},
+        lambda value: _require(seconds(value) >= least_s, f"at least {least_s:g} s"),
+        _parse_duration,
+    )
+
+
+def choice(*words: str) -> SettingType:
+    """Return the type of a setting that is one of some words."""
+    expected = " or ".join(map(repr, words))
+    return SettingType(
+        " or ".join(f'`"{word}"`' for word in words),
+        {"enum": list(words)},
+        lambda value: _require(value in words, expected),
+        str.lower,
+    )
+
+
+def or_none(inner: SettingType) -> SettingType:
+    """Return a type that can be switched off: with None in Python, and "none" elsewhere."""
+    return SettingType(
+        f'{inner.label} or `"none"`',
+        inner.schema,
+        lambda value: value is None or inner.check(value),
+        lambda text: None if text.lower() in _NO_VALUE else inner.parse(text),
+    )
+
+
+BOOLEAN = SettingType(
+    "boolean",
+    {"type": "boolean"},
+    lambda value: _require(isinstance(value, bool), "true or false"),
+    _parse_boolean,
+)
+TEXT = SettingType(
+    "text", {"type": "string"}, lambda value: _require(isinstance(value, str), "text, in quotes")
+)
+PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
+ADDRESS = SettingType("address", {"type": "string"}, _check_address)
+HEALTH = SettingType(
+    "boolean or address", {"type": ["boolean", "string"]}, _check_health, _parse_boolean
+)
+REPLICAS = SettingType(
+    "table of addresses",
+    {"type": ["object", "string"], "additionalProperties": {"type": "string"}},
+    _check_replicas,
+    _parse_replicas,
+)
