@@ -15,11 +15,11 @@ import msgspec
 
 import fusee
 from fusee.cli.exits import ExitCode
+from fusee.cli.foreground import run_until_stopped
 from fusee.cli.loading import load_workflows
 from fusee.cli.options import Seconds, dir_option, output_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv
 from fusee.cli.reload import run_reloading
-from fusee.cli.stops import StopRequests
 from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
 
@@ -90,43 +90,13 @@ def dev(
         engine = Engine.open(directory, workflows=workflows, drain=drain_s, on_stop="exit")
     except ValueError as error:  # Two workflows of one name and version.
         raise click.UsageError(str(error)) from None
-    was_cut = asyncio.run(_run(engine, directory, workflows, output, stop_fd))
-    if was_cut:
-        ctx.exit(ExitCode.INTERRUPTED)
 
-
-async def _run(
-    engine: Engine,
-    directory: Path,
-    workflows: list[Workflow[Any, Any]],
-    output: str,
-    stop_fd: int | None,
-) -> bool:
-    """Run until told to stop; return whether a second request cut the stopping short."""
-    asked = asyncio.Event()
-    closing: asyncio.Task[None] | None = None
-
-    def stop(requests: int) -> None:
-        if closing is not None and requests > 1:
-            closing.cancel()
-        asked.set()
-
-    loop = asyncio.get_running_loop()
-    StopRequests(stop, stop_fd)
-    async with engine:
+    async def report_open(asked: asyncio.Event) -> None:
         await _replayed(engine.life, asked)
         _print_opened(_opened(engine.life, directory, workflows), output)
-        await asked.wait()
-        running = len(engine.life.runner.running)
-        if running:
-            text = f"stopping: {running} step functions still run; again to cut them off"
-            click.echo(text, err=True)
-        closing = loop.create_task(engine.close())
-        try:
-            await closing
-        except asyncio.CancelledError:
-            return True
-    return False
+
+    if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
+        ctx.exit(ExitCode.INTERRUPTED)
 
 
 async def _replayed(life: Life, asked: asyncio.Event) -> None:

@@ -6,7 +6,7 @@ import asyncio
 import functools
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 import msgspec
@@ -16,10 +16,15 @@ from fusee.admin.caller import NoAnswer, ask_group
 from fusee.admin.group_view import GroupView
 from fusee.admin.judgement import judge
 from fusee.base.addresses import join_address, split_address
+from fusee.base.errors import DirectoryRefused
+from fusee.cli.configuration import config_defaults
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.options import dir_option
 from fusee.io.tls import Tls, TlsFiles, TlsRefused
 from fusee.node.offline import NoFuseeDirectory, read_superblock
+
+if TYPE_CHECKING:
+    from fusee.runtime.config import ClusterConfig
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -117,10 +122,25 @@ def group_options(command: F) -> F:
     def run(*args: Any, target: GroupTarget, directory: Path, **kwargs: Any) -> Any:
         # A directory that was named is meant, whatever group the environment is for.
         if not target.seeds or (_is_said("directory") and not _is_said("seeds")):
-            target = _target_in(directory, target.tls)
+            target = _target_on_this_host(directory, target.tls)
         return command(*args, target=target, **kwargs)
 
-    return cast("F", dir_option(seeded_options(run)))
+    return cast("F", dir_option(_seed_options(run)))
+
+
+def _target_on_this_host(directory: Path, tls: Tls | None) -> GroupTarget:
+    """Return the members that the directory knows, or else those of the configuration."""
+    try:
+        return _target_in(directory, tls)
+    except (CommandFailed, DirectoryRefused, OSError):
+        cluster = None if _is_said("directory") else config_defaults().cluster
+        if cluster is None:
+            raise
+        return GroupTarget(_addresses_of(cluster), tls, cluster.me)
+
+
+def _addresses_of(cluster: ClusterConfig) -> tuple[str, ...]:
+    return tuple(join_address(*split_address(text)) for text in cluster.replicas.values())
 
 
 def _is_said(parameter: str) -> bool:
@@ -131,6 +151,16 @@ def _is_said(parameter: str) -> bool:
 def seeded_options(command: F) -> F:
     """The same for a command that no directory tells whom to ask; `target` may be of nobody."""
 
+    @functools.wraps(command)
+    def run(*args: Any, target: GroupTarget, **kwargs: Any) -> Any:
+        if not target.seeds and (cluster := config_defaults().cluster) is not None:
+            target = GroupTarget(_addresses_of(cluster), target.tls)
+        return command(*args, target=target, **kwargs)
+
+    return cast("F", _seed_options(run))
+
+
+def _seed_options(command: F) -> F:
     @functools.wraps(command)
     def run(
         *args: Any,
@@ -170,7 +200,7 @@ _seed = click.option(
     show_envvar=True,
     callback=parse_addresses,
     help="A replica to ask, HOST[:7001]; it names the others. Repeat it, or separate by commas."
-    " [default: the members that --dir knows]",
+    " [default: the members that --dir or the configuration knows]",
 )
 
 
@@ -189,11 +219,14 @@ _tls_ca = _file_option("tls-ca", "The cluster's authority (PEM).")
 
 def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:
     if certificate is None and key is None and authority is None:
-        return None
-    if certificate is None or key is None or authority is None:
+        cluster = config_defaults().cluster
+        files = None if cluster is None else cluster.tls_files()
+    elif certificate is None or key is None or authority is None:
         raise click.UsageError("--tls-cert, --tls-key and --tls-ca belong together")
+    else:
+        files = certificate, key, authority
     try:
-        return Tls(TlsFiles(certificate, key, authority))
+        return None if files is None else Tls(TlsFiles(*files))
     except TlsRefused as error:
         raise CommandFailed(ExitCode.NOT_AUTHORISED, str(error)) from None
 

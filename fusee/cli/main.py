@@ -11,16 +11,19 @@ from typing import Any
 import click
 
 import fusee
+from fusee.cli.configuration import config_option
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.output import prepare_streams
 
 MODULES = {
     "cluster": "fusee.cli.cluster",
+    "config": "fusee.cli.config",
     "dev": "fusee.cli.dev",
     "disk-check": "fusee.cli.disk",
     "export": "fusee.cli.export",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
+    "run": "fusee.cli.run",
     "runs": "fusee.cli.runs",
 }
 """Where each command is. Only that of the one that runs is imported: half of the time of a
@@ -70,6 +73,7 @@ class Fusee(click.Group):
 @click.group(cls=Fusee, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(fusee.__version__, prog_name="fusee", message="%(prog)s %(version)s")
 @click.option("--debug", is_flag=True, help="Show the traceback of an error.")
+@config_option
 def cli(debug: bool) -> None:
     """Durable workflows, at the speed of the disk.
 

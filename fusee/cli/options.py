@@ -11,11 +11,11 @@ import click
 
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id, check_name
+from fusee.cli.configuration import configured_directory
 from fusee.cli.output import FORMATS, TABLE
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-DEFAULT_DIR = Path(".fusee")
 SECONDS_MAX = 1_000_000
 """A socket waits for 2**31 ms at most."""
 
@@ -33,8 +33,8 @@ dir_option = click.option(
     type=click.Path(path_type=Path),
     envvar="FUSEE_DIR",
     show_envvar=True,
-    default=DEFAULT_DIR,
-    show_default="./.fusee",
+    default=configured_directory,
+    show_default="dir of the configuration, or ./.fusee",
     help="The engine's directory.",
 )
 

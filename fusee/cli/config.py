@@ -1,0 +1,99 @@
+"""`fusee config check`, `show` and `schema`."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, cast
+
+import click
+
+from fusee.base.errors import ConfigError
+from fusee.cli.configuration import config_option, loaded_config
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
+from fusee.embed.arguments import cluster_of
+from fusee.io.tls import TlsRefused
+from fusee.runtime.config import CLUSTER, SETTINGS, json_schema
+from fusee.runtime.config_loader import DEFAULT_ORIGIN
+
+if TYPE_CHECKING:
+    from fusee.embed.cluster import Cluster
+
+EXPIRY_WARNING_DAYS = 14
+
+
+@click.group()
+def config() -> None:
+    """Check and show the configuration: fusee.toml and the FUSEE_* variables."""
+
+
+@config.command()
+@config_option
+def check() -> None:
+    """Check the configuration and its certificates without opening the directory.
+
+    Ends with 0 if an engine would accept it, and with 2 otherwise.
+    """
+    loaded = loaded_config()
+    for warning in loaded.warnings:
+        click.echo(f"fusee: warning: {warning}", err=True)
+    cluster = cluster_of(loaded)
+    role = "a standalone engine"
+    if cluster is not None:
+        _check_certificates(cluster)
+        role = f"replica {cluster.me} of {len(cluster.replicas)} in cluster {cluster.name}"
+    source = loaded.file or "no file; the environment and the defaults"
+    click.echo(f"ok ({source}): {role}, directory {loaded.config.dir}")
+
+
+def _check_certificates(cluster: Cluster) -> None:
+    try:
+        tls = cluster.tls()
+    except TlsRefused as error:
+        raise ConfigError(str(error)) from None
+    if tls is None:
+        return
+    days_left = (tls.expires_at_s - time.time()) / 86_400
+    if days_left < EXPIRY_WARNING_DAYS:
+        click.echo(f"fusee: warning: the certificate expires in {days_left:.1f} days", err=True)
+
+
+@config.command()
+@config_option
+@click.option("--origin", "shows_origin", is_flag=True, help="Show where each value comes from.")
+@output_option
+def show(shows_origin: bool, output: str) -> None:
+    """Show the value of every setting, as an engine on this host would get it."""
+    loaded = loaded_config()
+    values = {
+        key: setting.value_in(loaded.config)
+        for key, setting in SETTINGS.items()
+        if loaded.config.cluster is not None or not key.startswith(f"{CLUSTER}.")
+    }
+    origins = {key: loaded.origins.get(key, DEFAULT_ORIGIN) for key in values}
+    if output == JSON:
+        with_origins = {key: {"value": values[key], "origin": origins[key]} for key in values}
+        print_json(with_origins if shows_origin else values)
+        return
+    columns = 3 if shows_origin else 2
+    rows = [(key, _text_of(value), origins[key])[:columns] for key, value in values.items()]
+    (print_tsv if output == TSV else print_table)(("KEY", "VALUE", "ORIGIN")[:columns], rows)
+
+
+def _text_of(value: Any) -> str:
+    """Return a value as its environment variable would have it."""
+    if value is None:
+        return "-"
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, Mapping):
+        return ",".join(f"{name}={text}" for name, text in cast("Mapping[str, str]", value).items())
+    return str(value)
+
+
+@config.command()
+def schema() -> None:
+    """Print the JSON Schema of fusee.toml, for editors and for checks in CI."""
+    click.echo(json.dumps(json_schema(), indent=2))

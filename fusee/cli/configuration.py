@@ -1,0 +1,67 @@
+"""Give commands the configuration of this host, so that they need no flags there."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from fusee.base.errors import ConfigError
+
+if TYPE_CHECKING:
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.config_loader import LoadedConfig
+
+_FILE = "fusee.config_file"
+_DEFAULTS = "fusee.config_defaults"
+
+
+def _remember_file(context: click.Context, parameter: click.Parameter, file: Path | None) -> None:
+    if file is not None:
+        context.meta[_FILE] = file
+
+
+config_option = click.option(
+    "--config",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    is_eager=True,
+    expose_value=False,
+    callback=_remember_file,
+    help="The configuration file. [default: FUSEE_CONFIG, ./fusee.toml, /etc/fusee/fusee.toml]",
+)
+
+
+def loaded_config() -> LoadedConfig:
+    """Read the configuration of the running command. Raises `ConfigError`."""
+    # Imported here: a command whose flags say everything does not need it.
+    from fusee.runtime.config_loader import load_config
+
+    return load_config(click.get_current_context().meta.get(_FILE))
+
+
+def config_defaults() -> EngineConfig:
+    """Return the configuration from which options take their defaults.
+
+    A broken one is only a warning unless `--config` named it: it must not keep an operator from
+    reaching a group with flags.
+    """
+    from fusee.runtime.config import EngineConfig
+
+    meta: dict[str, Any] = click.get_current_context().meta
+    if _DEFAULTS not in meta:
+        try:
+            meta[_DEFAULTS] = loaded_config().config
+        except ConfigError as error:
+            if _FILE in meta:
+                raise
+            click.echo(f"fusee: warning: the configuration is ignored: {error}", err=True)
+            meta[_DEFAULTS] = EngineConfig()
+    config: EngineConfig = meta[_DEFAULTS]
+    return config
+
+
+def configured_directory() -> Path:
+    """Return the data directory that the configuration names, or the default one."""
+    return Path(config_defaults().dir)

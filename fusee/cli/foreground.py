@@ -1,0 +1,55 @@
+"""Keep an engine open in the foreground until the process is asked to stop."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.base.errors import EngineError
+from fusee.cli.stops import StopRequests
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.embed.engine import Engine
+
+
+async def run_until_stopped(
+    engine: Engine,
+    on_open: Callable[[asyncio.Event], Awaitable[None]],
+    stop_fd: int | None = None,
+) -> bool:
+    """Run until SIGINT or SIGTERM; return whether a second request cut the closing short.
+
+    `on_open` is awaited once the engine is open. It gets an event that the first request sets.
+    """
+    asked = asyncio.Event()
+    closing: asyncio.Task[None] | None = None
+
+    def stop(requests: int) -> None:
+        if closing is not None and requests > 1:
+            closing.cancel()
+        asked.set()
+
+    StopRequests(stop, stop_fd)
+    async with engine:
+        await on_open(asked)
+        await asked.wait()
+        if running := _count_running_steps(engine):
+            text = f"stopping: {running} step functions still run; again to cut them off"
+            click.echo(text, err=True)
+        closing = asyncio.create_task(engine.close())
+        try:
+            await closing
+        except asyncio.CancelledError:
+            return True
+    return False
+
+
+def _count_running_steps(engine: Engine) -> int:
+    try:
+        return len(engine.life.runner.running)
+    except EngineError:
+        return 0  # The replica still waits for its group to be founded.

@@ -1,0 +1,88 @@
+"""`fusee config`, `fusee run`, and commands that take their defaults from the configuration."""
+
+from __future__ import annotations
+
+import json
+import signal
+
+import pytest
+
+from cluster.local.ports import free_ports
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "fusee.toml"
+
+
+def test_check_accepts_a_file_or_names_the_line(fusee, file):
+    file.write_text('dir = "data"')
+    good = fusee("config", "check", "--config", file)
+    file.write_text('dir = "data"\nhealht = true')
+    bad = fusee("config", "check", FUSEE_CONFIG=str(file))
+
+    assert (good.exit_code, bad.exit_code) == (0, 2)
+    assert "a standalone engine" in good.stdout
+    assert f"{file}:2: unknown key 'healht'; did you mean 'health'?" in bad.stderr
+
+
+def test_check_reads_the_certificates(fusee, file):
+    file.write_text('[cluster]\nme = "a"\nreplicas = "a=10.0.0.1"\ncertificates = "tls"')
+
+    result = fusee("--config", file, "config", "check")
+
+    assert result.exit_code == 2
+    assert str(file.parent / "tls") in result.stderr
+
+
+def test_show_says_where_each_value_comes_from(fusee, file):
+    file.write_text("\ndrain = 3")
+
+    arguments = "config", "show", "--config", file, "--origin"
+    shown = json.loads(fusee(*arguments, "-o", "json", FUSEE_HEALTH="on").stdout)
+
+    assert shown["drain"] == {"value": 3, "origin": f"{file}:2"}
+    assert shown["health"] == {"value": True, "origin": "FUSEE_HEALTH"}
+    assert shown["on_stop"] == {"value": "raise", "origin": "default"}
+    assert f"drain\t3\t{file}:2\n" in fusee(*arguments, "-o", "tsv").stdout
+
+
+def test_the_schema_is_json_that_forbids_unknown_keys(fusee):
+    schema = json.loads(fusee("config", "schema").stdout)
+
+    assert schema["additionalProperties"] is False
+    assert schema["properties"]["cluster"]["properties"]["me"]["type"] == "string"
+
+
+def test_a_broken_configuration_does_not_stop_a_command(fusee, file, shop_dir, monkeypatch):
+    file.write_text("broken")
+    monkeypatch.chdir(shop_dir.parent)
+    shop_dir.rename(".fusee")
+
+    result = fusee("runs", "list")
+
+    assert result.exit_code == 0
+    assert "the configuration is ignored" in result.stderr
+    assert fusee("--config", file, "runs", "list").exit_code == 2
+
+
+@pytest.mark.real
+def test_run_serves_a_replica_that_commands_find_without_flags(fusee, start_fusee, file):
+    (port,) = free_ports(1)
+    tls = file.parent / "tls"
+    assert fusee("cluster", "certs", tls, "a", "--cluster", "fusee").exit_code == 0
+    file.write_text(
+        f'dir = "data"\n[cluster]\nme = "a"\nreplicas = {{ a = "127.0.0.1:{port}" }}\n'
+        'cert_file = "tls/a.pem"\nkey_file = "tls/a.key"\nca_file = "tls/ca.pem"'
+    )
+    process = start_fusee("run", "tests.support.dev_shop:checkout", "--config", file)
+    while "runs checkout@1 as replica a" not in (line := process.stderr.readline()):
+        assert line, "the process has ended"
+
+    while (founded := fusee("--config", file, "cluster", "init")).exit_code == 7:
+        pass  # The replica does not listen yet.
+    status = fusee("cluster", "members", FUSEE_CONFIG=str(file))
+    process.send_signal(signal.SIGTERM)
+
+    assert (founded.exit_code, status.exit_code, process.wait(300)) == (0, 0, 0)
+    assert f"127.0.0.1:{port}" in status.stdout
