@@ -76,6 +76,7 @@ class WholeGroup:
         """
         new = self._add(old.member_slot, replace(old.settings, garbage=0.0))  # One disk is bad.
         new.network, new.kept_batches, new.plan = self.network, old.kept_batches, old.plan
+        new.timing = old.timing
         new.disks_lost = 1  # Blank is blank, to operators and checkers.
         old.has_successor = True
         new.begin()

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from fusee.embed.programs import Registry
     from fusee.testing.disk import Disk
     from fusee.testing.process import Process
+    from fusee.vr.state import Timing
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness
 
@@ -82,6 +83,8 @@ class Machine(StoreWorld):
         """Whether nobody starts its replica for now."""
         self.kept_batches = 1024
         """How many decided batches its node has in memory for others."""
+        self.timing: Timing | None = None
+        """Its timeouts, where they are not the default ones."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
         self.platters = Platters(self.disk)

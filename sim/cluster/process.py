@@ -26,6 +26,7 @@ from fusee.embed.replica_store import ReplicaStore
 from fusee.engine.commitlog import Leading
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
+from fusee.testing.threads import SimThreads
 from fusee.vr.fetching import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
@@ -133,6 +134,8 @@ class ReplicaProcess(StoreProcess):
         self.node_loop: ThreadLoop | None = None
         self.suspension: Suspension | None = None
         """One that waits for its moment."""
+        self._computes_us = 0
+        """How long the sync function takes that is being called."""
         super().__init__(*args)
 
     def point(self, name: str) -> None:
@@ -142,7 +145,17 @@ class ReplicaProcess(StoreProcess):
             super().point("flipping")
 
     def _surroundings(self) -> Surroundings:
-        return replace(super()._surroundings(), clock=MachineClock(self.world))
+        world = self.world
+        return replace(super()._surroundings(), clock=MachineClock(world), timing=world.timing)
+
+    def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:
+        self._threads = SimThreads(self.timetable, self._thread_delay_us, threads_max, wake)
+        return self._threads
+
+    def _thread_delay_us(self) -> int:
+        """Draw the time to a thread's next event; after a function has run, that is its report."""
+        computes_us, self._computes_us = self._computes_us, 0
+        return computes_us + self.random.randrange(1, 400)
 
     def _make_timetable(self) -> Uptime:
         return Uptime(self.world.scheduler)
@@ -229,6 +242,11 @@ class ReplicaProcess(StoreProcess):
             self.loop.paused_until_us = until_us  # type: ignore[attr-defined]
         if node and self.node_loop is not None:
             self.node_loop.paused_until_us = until_us
+
+    def compute(self, time_us: int, *, holds_lock: bool) -> None:
+        """Let the sync function that is being called take a while, and starve the node so long."""
+        self._computes_us = time_us
+        self.pause(time_us, app=holds_lock, node=True)
 
     def suspend(self, time_us: int) -> None:
         """Let the whole machine stand still: threads, timers, writes, and its part of TCP."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from fusee.sdk.current import current_step
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.device import PowerLost
 from sim.cluster.reigns import Reigns
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
 
     from fusee.sdk.step import StepSpec
     from sim.cluster.process import ReplicaProcess
+    from sim.cluster.starvation import Starvation
 
 
 class GroupLedger(Ledger):
@@ -67,6 +69,7 @@ class GroupService(LoggingService):
     """Answers the steps of every replica."""
 
     _ledger: GroupLedger
+    starvation: Starvation | None = None
 
     def function_of(self, process: ReplicaProcess, spec: StepSpec) -> Callable[..., Any]:
         """Return the function of a step; it calls this service first of all."""
@@ -74,6 +77,9 @@ class GroupService(LoggingService):
 
         def called(*args: Any, **kwargs: Any) -> Any:
             self._ledger.caller = process
+            if self.starvation is not None and not (spec.is_async or process.world.is_alone):
+                step = current_step()
+                self.starvation.on_call(process, step.key, step.attempt)
             return function(*args, **kwargs)
 
         return called

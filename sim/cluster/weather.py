@@ -9,9 +9,11 @@ from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.record.kinds import RETENTION_S
 from fusee.testing.world import Settings
+from fusee.vr.state import MS, Timing
 from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.growth import GROWTH
 from sim.cluster.mishaps import MISHAPS
+from sim.cluster.starvation import STARVE
 from sim.cluster.stores import STORE_POINTS
 
 if TYPE_CHECKING:
@@ -21,7 +23,7 @@ FAULTS_S: Final = 3.0
 FAMILIES: Final = (
     "clock", "close", "crash", "crash-all", "cut", "cut-one-way", "evict", "flush-fail", "garbage",
     "handover", "kill", "lose-disk", "pause", "reset", "retention", "rot", "slow", "stall",
-    "store", "corrupt", "suspend", *MISHAPS, GROWTH,
+    "store", "corrupt", "suspend", STARVE, *MISHAPS, GROWTH,
 )  # fmt: skip
 """Kinds of faults that a command line can switch off."""
 TURMOIL: Final = (
@@ -110,6 +112,13 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
             for one in settings
         ),
     )
+
+
+def draw_timing(random: Random) -> Timing:
+    """Draw the timeouts of a group. Short ones are usual: the faults last only a few seconds."""
+    silence_ns = random.choice([150, 150, 150, 150, 1000]) * MS
+    limit_ns = random.choice([silence_ns, Timing().silence_max_ns])  # Without back-off, or with.
+    return Timing(silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns)
 
 
 def _chances(random: Random, is_swarm: bool) -> dict[str, float]:

@@ -23,10 +23,11 @@ from sim.cluster.group import WholeGroup
 from sim.cluster.growth import GROWTH_MARKS, draw_growth
 from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
 from sim.cluster.noise import NOISE_MARKS, Noise
+from sim.cluster.starvation import STARVATION_MARKS, draw_starvation
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
 from sim.cluster.turmoil import Turmoil
-from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_weather
+from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_timing, draw_weather
 from sim.files.stores import file_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.judging import is_cut_short
@@ -55,7 +56,7 @@ WORK: Final = {"workflows": 8, "steps": 25, "reigns": 2, "decided": 50, "late_cr
 MARKS: Final = (
     *(f"fault:{kind}" for kind in TURMOIL),
     *(f"death:{point}" for point in (*POINTS, *STORE_POINTS)),
-    *HAPPENINGS, *NOISE_MARKS, *SUSPENSION_MARKS, *MISHAP_MARKS, *GROWTH_MARKS,
+    *HAPPENINGS, *NOISE_MARKS, *SUSPENSION_MARKS, *MISHAP_MARKS, *GROWTH_MARKS, *STARVATION_MARKS,
     "check:deposed", "check:following", "end:without-one", "fault:damage", "fault:write-error",
     "step:timed-out", "log:let-go", "store:exchanged", *STORE_MARKS,
     "store:given-up", "check:checkpoint",
@@ -155,8 +156,12 @@ class Seed:
             )
         # Less than the minute that a workflow may ask for: that would take ten times as long.
         group.registry.newest("perform").retention_s = weather.retention_s
+        timing = draw_timing(stream(seed, "timing"))
         for machine in group.machines:
-            machine.kept_batches = weather.kept_batches
+            machine.kept_batches, machine.timing = weather.kept_batches, timing
+        group.service.starvation = draw_starvation(
+            stream(seed, "starvation"), options.without, timing, group.ledger.blame
+        )
         self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
         without, oftener = options.without, WORKLOADS[options.workload]
         self.mishaps = Mishaps(stream(seed, "mishaps"), without, oftener, group, weather.sick)
@@ -194,7 +199,7 @@ class Seed:
 
     async def _storm(self, name: str, calls: int, time_s: float) -> None:
         weather = self.weather
-        self.callers.is_peace = False
+        self._set_peace(False)
         work = [asyncio.ensure_future(c.work(calls // len(self.clients))) for c in self.clients]
         if self.growth is not None:  # Such a seed has one storm.
             await self.growth.live_alone()
@@ -208,9 +213,14 @@ class Seed:
             if not fault.cancel():
                 fault.result()  # What it has raised would not be heard otherwise.
         self.turmoil.end()
-        self.callers.is_peace = True
+        self._set_peace(True)
         self.world.trace.add(self.world.now_us, "peace")
         await self._come_to_the_end(work)
+
+    def _set_peace(self, is_peace: bool) -> None:
+        self.callers.is_peace = is_peace
+        if self.group.service.starvation is not None:
+            self.group.service.starvation.set_peace(is_peace)
 
     async def _come_to_the_end(self, work: list[asyncio.Task[None]]) -> None:
         for client in work:

@@ -23,6 +23,7 @@ from sim.scenarios import ScenarioFailed
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
+    from fusee.vr.state import Timing
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
     from sim.workloads.programs import Program
@@ -38,9 +39,12 @@ class ClusterPlay:
     """Three replicas in virtual time."""
 
     settings: tuple[Settings, ...] = (Settings(restart_us_max=50_000),) * 3
+    timing: Timing | None = None
 
     def __init__(self) -> None:
         self.group = WholeGroup(0, self.settings)
+        for machine in self.group.machines:
+            machine.timing = self.timing
         self.group.begin()
 
     def tell(self, story: Coroutine[Any, Any, None]) -> None:

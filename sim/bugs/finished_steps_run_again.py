@@ -1,0 +1,6 @@
+DESCRIPTION = "A deposed primary drops what its functions have finished, or still finish (LD-6)."
+MODULE = "fusee.embed.member"
+FRAGMENT = "            self.forwarder.deposed(ended, running)\n"
+INSTEAD = ""
+LEVEL = "cluster"
+SCENARIO = "a_step_that_starves_its_primary_ends"

@@ -1,0 +1,6 @@
+DESCRIPTION = "Sync steps start however late the node's thread is (ST-10)."
+MODULE = "fusee.embed.member"
+FRAGMENT = "            runner.admit_by_lag(membership.measure_lag)"
+INSTEAD = "            pass"
+LEVEL = "cluster"
+SCENARIO = "sync_steps_wait_for_a_late_node"
