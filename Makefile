@@ -1,12 +1,14 @@
 # One command for each thing a person does here; CONTRIBUTING.md says when.
-# Needs Python 3.11 to 3.13, git and make. Everything is installed below this directory.
+# Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test lint types unit evict others check-quick sim sim-groups sim-files tla tla-nightly alerts bench clean
+.PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
+	test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
+	alerts bench bench-engines clean
 
 ifndef PYTHON
-PYTHON := $(shell for p in python3 python3.13 python3.12 python3.11; do \
-	$$p -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 13))' 2>/dev/null \
+PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
+	$$p -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 15))' 2>/dev/null \
 	&& { command -v $$p; break; }; done)
 endif
 
@@ -18,9 +20,16 @@ TLC := .venv/.tlc-$(KEY)
 CLUSTER := .venv/.cluster-$(KEY)
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
+# Without cached bytecode, each of the thousand processes that the tests start would compile anew.
+unexport PYTHONDONTWRITEBYTECODE
+
+# Three workers keep two cores busy, because many tests wait for a process or a disk.
+JOBS ?= 3
+PYTEST_OPTIONS := -q -n $(JOBS) --dist worksteal
+PYTEST := $(BIN)/python -m pytest $(PYTEST_OPTIONS)
 
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
 demo: $(PROJECT) ## kill an engine in mid-flight, several times, and check what it did
 	@$(BIN)/python -m examples.checkout
@@ -28,7 +37,9 @@ demo: $(PROJECT) ## kill an engine in mid-flight, several times, and check what 
 demo-cluster: $(CLUSTER) ## kill the primary of a group five times, and check what the group did
 	@$(BIN)/python -m cluster.local.demo
 
-test: lint types unit others ## everything CI runs: lint, types, tests, other Pythons
+test: lint types unit ## lint, types, and every test that is not marked slow
+
+test-all: test test-slow test-evict test-pythons test-loops ## also the slow tests, other Pythons and uvloop
 
 lint: $(DEV) ## ruff, and import-linter's floors and purity contract
 	@$(BIN)/ruff check .
@@ -36,34 +47,47 @@ lint: $(DEV) ## ruff, and import-linter's floors and purity contract
 	@PYTHONPATH=. $(BIN)/lint-imports --no-logo --no-cache
 
 types: $(DEV) ## pyright strict and mypy strict, on the package and on code that uses it as a user would
-	@$(BIN)/pyright
-	@$(BIN)/mypy --no-error-summary
+	@$(BIN)/pyright & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
 
-# What of `make evict` is worth having each time: most of what runs do, in half a minute.
+unit: $(DEV)
+	@$(PYTEST) -m 'not slow'
+
+test-slow: $(DEV) ## the tests that are marked slow
+	@$(PYTEST) -m slow
+
+# The part of `make evict` that covers most of what runs do.
 EVICTED := continue_as_new ends evicted_runs fired_unseen queries replay_asyncio retries \
 	search_attributes signals slots starts steps timeouts
 
-# Compiled first: where Python is told to write no bytecode, each process of a test would do it anew.
-unit: $(DEV)
-	@$(BIN)/python -m compileall -q fusee sim cluster examples bench tests/support tests/real
-	@$(BIN)/python -m pytest -q -n 2 -m 'not serial'
-	@$(BIN)/python -m pytest -q -m serial
-	@$(BIN)/python -m pytest -q -n 2 --evict $(EVICTED:%=tests/embed/test_%.py)
+test-evict: $(DEV)
+	@$(PYTEST) --evict $(EVICTED:%=tests/embed/test_%.py)
+
+test-pythons: $(DEV) ## the tests that depend on the interpreter, on each other supported Python
+	@.ci/other-pythons $(BIN)/python $(VERSIONS)
+
+# If test-pythons has set up 3.14, use it: this also covers real processes on that version.
+LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
+LOOP_TESTS := $(addprefix tests/,admin cli compat embed engine io node store test_loop_option.py)
+GROUP_TESTS := $(addprefix tests/,node cli/test_cluster_real.py embed/test_replicas.py test_loop_option.py)
+
+test-loops: $(DEV) ## engine, group and CLI tests on uvloop; group tests as if uvloop were not installed
+	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_TESTS)
+	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop asyncio $(GROUP_TESTS)
 
 evict: $(DEV) ## all tests that start no process, on engines that replay each run after each of its operations
-	@$(BIN)/python -m pytest -q -n 2 --evict -m 'not real and not slow and not serial and not style'
+	@$(PYTEST) --evict -m 'not real and not slow and not style'
 
-others: $(DEV) # A fast subset on each other supported Python that this machine has.
-	@.ci/other-pythons $(BIN)/python
-
-check-quick: $(DEV) ## seconds, not minutes: style, floors, and the tests that start no process
+check-quick: $(DEV) ## style, and the tests that are not slow and start no process; stops at the first failure
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
-	@$(BIN)/python -m pytest -q -x -n 2 -m 'not slow and not real and not serial'
+	@$(PYTEST) -x -m 'not slow and not real'
 
-sim: $(DEV) ## fresh seeds of one node, known ones of groups, the directed scenarios, and a bug that must be caught
+sim: sim-seeds ## fresh seeds of one node, known ones of groups, the directed scenarios, and a bug that must be caught
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
+
+# CI runs only this part of `make sim`, because the tests include the scenarios and the canary.
+sim-seeds: $(DEV)
 	@$(BIN)/python -m sim.swarm --level byte --seeds fresh --minutes 1
 	@$(BIN)/python -m sim.swarm --level full --seeds fresh --minutes 1
 	@$(BIN)/python -m sim.swarm --level store --seeds fresh --minutes 0.5
@@ -79,7 +103,7 @@ sim-groups: $(DEV) ## twenty minutes of fresh seeds at the levels of groups
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
 
-# Takes a Python that is linked to libsqlite3. `make test` has some seeds of each, where it is.
+# Takes a Python that is linked to libsqlite3. `make test-all` has some seeds of each, where it is.
 sim-files: $(DEV) ## ten minutes of fresh seeds with faults below SQLite: under a store, an engine, a group
 	@$(BIN)/python -m sim.swarm --level files --seeds fresh --minutes 2
 	@$(BIN)/python -m sim.swarm --level full --workload files --seeds fresh --minutes 4
@@ -88,6 +112,8 @@ sim-files: $(DEV) ## ten minutes of fresh seeds with faults below SQLite: under 
 tla: $(TLC) ## search the TLA+ models, and each with a bug that must be found; needs Java
 	@$(BIN)/python -m tla.check $(MODELS)
 	@$(BIN)/python -m tla.traces --seeds 0:8
+
+tla-tools: $(TLC) # Only install TLC.
 
 tla-nightly: $(TLC) # The same within larger bounds, and many transcripts: for hours.
 	@$(BIN)/python -m tla.traces --seeds 0:2000
@@ -102,13 +128,16 @@ alerts: $(DEV) ## test the alerts, and lint what a replica exposes; needs promto
 bench: $(PROJECT) ## the measurements of bench/README.md, as ratios taken in one run
 	@$(BIN)/python -m bench $(ARGS)
 
+bench-engines: $(PROJECT) ## compare with other engines, which it installs and starts on loopback
+	@$(BIN)/python -m bench.engines $(ARGS)
+
 clean: ## remove what the other targets made
-	rm -rf .venv .venv-3.* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	rm -rf .venv .venv-3.* .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
-	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11, 3.12 or 3.13; name one: make PYTHON=..."; exit 1; }
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv on $$($(PYTHON) --version)"
 	@test "$$($(BIN)/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv \
 		|| { echo "no venv module: on Debian and Ubuntu, apt install python3-venv"; exit 1; }
