@@ -31,7 +31,16 @@ async def main():
                 opener.join()
             sys.exit()  # Through the end of the block, and that of the interpreter.
 
-asyncio.run(main())
+async def outer():
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    try:
+        await main()
+    finally:  # A fork clears both, and without them Python 3.14 cannot end the task.
+        asyncio._set_running_loop(loop)
+        if asyncio.current_task() is None:
+            asyncio._enter_task(loop, task)
+
+asyncio.run(outer())
 """
 
 KILLED = """

@@ -39,12 +39,13 @@ async def remains() -> Counter[str]:
         gc.collect()
     found: Counter[str] = Counter()
     for thing in gc.get_objects():
+        # By name, because uvloop's class does not derive from asyncio's.
+        if type(thing).__name__ == "TimerHandle" and not thing.cancelled():
+            found["timers"] += 1
         for kind in WATCHED:
             if isinstance(thing, kind):
                 found[f"{kind.__module__}.{kind.__name__}"] += 1
-    loop = asyncio.get_running_loop()
     found["tasks"] = len(asyncio.all_tasks())
-    found["timers"] = sum(not timer.cancelled() for timer in loop._scheduled)
     found["threads"] = threading.active_count()
     found["descriptors"] = len(os.listdir("/proc/self/fd"))
     return found
