@@ -83,6 +83,7 @@ async def lives(*evicted_before: int) -> tuple[list[AnyRecord], Any]:
         return world.records(), await world.engine.get(busy, "w").result()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "evicted_before",
     [*((n,) for n in range(len(EVENTS) - 1)), tuple(range(len(EVENTS) - 1))],

@@ -38,6 +38,7 @@ def upkeep_of(engine):
     return next(one for one in services if isinstance(one, LogMaintenanceService))._upkeep
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flush_ns", [INLINE_NS, THREAD_NS], ids=["inline", "thread"])
 @pytest.mark.parametrize("failure", FAILURES)
 def test_a_failed_write_stops_the_engine_and_a_new_process_recovers(failure, flush_ns):

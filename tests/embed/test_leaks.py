@@ -66,6 +66,7 @@ async def _count_up(engine: Engine, prefix: str, runs: int, steps: int) -> None:
         await asyncio.gather(*(engine.run(count_up, name, steps) for name in names))
 
 
+@pytest.mark.slow
 @pytest.mark.stays("the cost of many runs")
 def test_nothing_of_a_finished_run_stays_alive():
     async def main() -> None:

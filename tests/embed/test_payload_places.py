@@ -219,6 +219,7 @@ async def large_turns(ctx: Context) -> list[int]:
     return [len(v) for v in many]
 
 
+@pytest.mark.slow
 @in_loop
 async def test_a_turn_larger_than_any_group_survives_a_crash_at_every_point() -> None:
     async def drive(engine: fusee.Engine) -> Any:

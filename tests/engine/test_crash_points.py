@@ -36,6 +36,7 @@ def test_a_crash_at_any_call_of_the_disk_breaks_no_promise(fate, seed):
     assert call > 20, "the scenario has shrunk: it writes too little to be a test"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fate", "seed"), [("landed", 0), ("torn", 3)])
 def test_a_second_crash_during_recovery_breaks_no_promise(fate, seed):
     for first in range(10, 30, 4):

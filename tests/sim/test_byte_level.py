@@ -30,6 +30,7 @@ for seed in range(40):
 """
 
 
+@pytest.mark.slow
 def test_two_hundred_seeds_are_clean_and_reach_most_marks():
     marks = Marks()
     for seed in range(200):

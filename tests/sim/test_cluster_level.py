@@ -24,6 +24,7 @@ print([cluster.run_seed(seed).trace_hash for seed in range(4)])
 """
 
 
+@pytest.mark.slow
 def test_seeds_of_whole_groups_are_clean_and_do_some_work():
     outcomes = [cluster.run_seed(seed) for seed in range(8)]
 
@@ -46,6 +47,7 @@ def test_a_seed_without_faults_counts_no_crash():
     assert cluster.run_seed(0, options).counters["crashes"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.real
 def test_a_seed_leaves_the_same_trace_whatever_strings_hash_to():
     def traces(hash_seed: str) -> bytes:

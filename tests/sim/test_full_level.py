@@ -26,6 +26,7 @@ from tests.testing.test_findings import go, waits
 ONE_LIFE = frozenset({"crash", "flush-fail", "close", "damage", "garbage", "store"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("uses_thread", "mark"), [(True, "mode:thread"), (False, "mode:inline")])
 def test_how_writes_went_is_marked_as_it_was(monkeypatch, uses_thread, mark):
     monkeypatch.setattr(SubmitMode, "uses_thread", lambda self, now_ns: uses_thread)
@@ -35,6 +36,7 @@ def test_how_writes_went_is_marked_as_it_was(monkeypatch, uses_thread, mark):
         assert [name for name in marks if name in ("mode:thread", "mode:inline")] == [mark]
 
 
+@pytest.mark.slow
 def test_a_clock_has_jumped_only_if_a_process_had_seen_it_before():
     for seed in range(12):
         lived = full.Seed(seed, Options(without=ONE_LIFE))
@@ -151,6 +153,7 @@ def test_an_empty_seed_has_no_happenings_and_a_few_seeds_have_all():
     assert {*HAPPENINGS, "step:timed-out"} <= found
 
 
+@pytest.mark.slow
 def test_most_crashes_come_when_there_is_something_to_lose():
     counters = [full.run_seed(seed).counters for seed in range(8)]
 

@@ -57,6 +57,7 @@ def test_what_a_later_view_began_without_stops_nobody():
     assert stop_op(disks, UNDECIDED) is None
 
 
+@pytest.mark.slow
 def test_seeds_beyond_the_promise_are_clean_and_end_in_each_of_the_three_ways():
     seeds = islice(filter(protocol.is_beyond, count()), 30)
 

@@ -11,6 +11,7 @@ from sim.protocol.plan import draw_plan
 SEEDS = range(120)
 
 
+@pytest.mark.slow
 def test_seeds_of_groups_are_clean_and_reach_every_mark_but_the_rare_ones():
     outcomes = [protocol.run_seed(seed, protocol.Options()) for seed in SEEDS]
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
@@ -18,6 +19,7 @@ def test_seeds_of_groups_are_clean_and_reach_every_mark_but_the_rare_ones():
     assert set(protocol.MARKS) - reached <= {"beyond:lost", "beyond:undecided"}
 
 
+@pytest.mark.slow
 def test_the_real_logs_of_members_do_what_the_modelled_disks_do():
     outcomes = [group.run_seed(seed, group.Options()) for seed in range(60)]
     assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []

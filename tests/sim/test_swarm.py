@@ -52,6 +52,7 @@ def test_a_violation_is_shrunk_to_a_command_that_shows_it_again(capsys):
     assert "acknowledged start of a/1 is lost" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "said"),
     [
