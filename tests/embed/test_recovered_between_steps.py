@@ -11,6 +11,7 @@ from fusee import Context, Retry, workflow
 from fusee.record.kinds import AttemptFailed, Completed
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, let_pass
 from tests.support.prefixes import Ledger, crash_at_every_point
+from tests.support.remains import live_timers
 from tests.support.steps import Held
 from tests.support.worlds import Log, opened
 
@@ -124,11 +125,8 @@ async def test_an_attempt_that_ended_leaves_no_timer_that_could_meet_the_next_on
         retry = Retry(2, initial="1s", jitter=0)
         return await ctx.options(retry=retry, timeout="1h").step(held, "x")
 
-    loop = asyncio.get_running_loop()
-
     def timeouts() -> int:
-        live = [t for t in loop._scheduled if not t.cancelled()]  # type: ignore[attr-defined]
-        return sum("_timed_out" in repr(timer) for timer in live)
+        return sum("_timed_out" in repr(timer) for timer in live_timers())
 
     async with opened(fails_then_hangs) as world:
         run = await world.engine.start(fails_then_hangs, "w")

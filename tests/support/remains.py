@@ -32,6 +32,16 @@ WATCHED = (
 )
 
 
+def live_timers() -> list[asyncio.TimerHandle]:
+    """Return the running loop's timers that are not cancelled."""
+    loop = asyncio.get_running_loop()
+    if isinstance(loop, asyncio.BaseEventLoop):
+        timers = loop._scheduled
+    else:  # uvloop does not expose its timers.
+        timers = [one for one in gc.get_referrers(loop) if type(one).__name__ == "TimerHandle"]
+    return [timer for timer in timers if not timer.cancelled()]
+
+
 async def remains() -> Counter[str]:
     """Count what should not pile up, once everything that is on its way out is gone."""
     for _ in range(3):
@@ -39,13 +49,11 @@ async def remains() -> Counter[str]:
         gc.collect()
     found: Counter[str] = Counter()
     for thing in gc.get_objects():
-        # By name, because uvloop's class does not derive from asyncio's.
-        if type(thing).__name__ == "TimerHandle" and not thing.cancelled():
-            found["timers"] += 1
         for kind in WATCHED:
             if isinstance(thing, kind):
                 found[f"{kind.__module__}.{kind.__name__}"] += 1
     found["tasks"] = len(asyncio.all_tasks())
+    found["timers"] = len(live_timers())
     found["threads"] = threading.active_count()
     found["descriptors"] = len(os.listdir("/proc/self/fd"))
     return found
