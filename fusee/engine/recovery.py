@@ -5,6 +5,7 @@ Looks at ids and marks only; what a run's records hold is read when the run is n
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -12,11 +13,13 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
 from fusee.engine.table import DamagedTable, RunTable
-from fusee.log.batch import DATA, sections
-from fusee.record.group import CLOSES, DELETES, PARKS, STARTS, decode_records, decode_section
+from fusee.log.batch import DATA, joined_sections
+from fusee.record.group import CLOSES, DELETES, PARKS, STARTS, decode_records, decode_sections
 from fusee.record.kinds import Closed, Status
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from fusee.engine.dues import Dues
     from fusee.engine.index import RunIndex
     from fusee.log.batch import Batch
@@ -45,9 +48,16 @@ class Recovery:
 
         Raises `DirectoryRefused` for one of a later release, and has not applied it then (K-4).
         """
-        before = self.op
+        assert batch.op > self.op, "batches come in order"
+        index = self.table.index
+        if self.op == index.applied_op and index.applied_hash not in (NO_HASH, batch.prev):
+            raise DamagedTable(f"batch {batch.op} does not follow what the run store holds")
+        before, self.op = self.op, batch.op
+        if batch.kind != DATA:
+            return  # The protocol's own.
+        shards, joined = joined_sections(batch)
         try:
-            self._apply(batch)
+            self.apply_groups(chain.from_iterable(decode_sections(len(shards), joined)))
         except msgspec.ValidationError as error:
             self.op = before  # Else the run store would get it.
             raise DirectoryRefused(
@@ -55,21 +65,10 @@ class Recovery:
                 " directory with that one"
             ) from error
 
-    def _apply(self, batch: Batch) -> None:
-        assert batch.op > self.op, "batches come in order"
-        index = self.table.index
-        if self.op == index.applied_op and index.applied_hash not in (NO_HASH, batch.prev):
-            raise DamagedTable(f"batch {batch.op} does not follow what the run store holds")
-        self.op = batch.op
-        if batch.kind != DATA:
-            return  # The protocol's own.
-        for _, section in sections(batch):
-            self.apply_section(section)
-
-    def apply_section(self, section: bytes | memoryview) -> None:
-        """Apply the groups of one section, in order."""
+    def apply_groups(self, groups: Iterable[Group]) -> None:
+        """Apply groups of records, in order."""
         open_run, dues = self.table.open_run, self.dues
-        for group in decode_section(section):
+        for group in groups:
             # Nearly all groups neither begin nor end their run: the cost of opening is here.
             if group.marks:
                 self._marked(group)

@@ -126,7 +126,8 @@ class Roles:
             return False
         is_unwound = not self._core.unwind_some(UNWOUND_MAX)
         is_back = not self._core.returning.look(RUNS_READ_MAX)
-        return self._dues.read(DUES_READ_MAX) or bool(batches) or not is_unwound or not is_back
+        has_more = bool(batches and self._log.read(OpNumber(fold.op + 1), 1))
+        return self._dues.read(DUES_READ_MAX) or has_more or not is_unwound or not is_back
 
     def begin_anew(self, index: RunIndex) -> None:
         """Go on from the store of another replica: this one was behind all logs (C-13)."""

@@ -1,15 +1,10 @@
 DESCRIPTION = "A backup skips committed records that fit no run it knows (E-4)."
 MODULE = "fusee.engine.recovery"
-FRAGMENT = """\
-        for _, section in sections(batch):
-            self.apply_section(section)
-"""
+FRAGMENT = "        except msgspec.ValidationError as error:\n"
 INSTEAD = """\
-        for _, section in sections(batch):
-            try:
-                self.apply_section(section)
-            except DamagedTable:
-                continue
+        except DamagedTable:
+            pass
+        except msgspec.ValidationError as error:
 """
 LEVEL = "cluster"
 SCENARIO = "what_does_not_fit_stops_a_backup"

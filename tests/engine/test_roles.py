@@ -25,7 +25,7 @@ from fusee.engine.table import DamagedTable, RunTable
 from fusee.engine.turns import closed
 from fusee.engine.undo import take_back
 from fusee.log.batch import BatchKind, build_batch
-from fusee.record.group import CLOSES, encode_section
+from fusee.record.group import CLOSES, decode_section, encode_section
 from fusee.record.kinds import Closed, Scheduled, Started, Status
 from fusee.store.opening import open_database
 from fusee.store.places import MemoryPlace
@@ -99,7 +99,7 @@ def rebuilt(log: list) -> RunTable:
     """Return the runs that atomic groups hold, as recovery builds them."""
     recovery = Recovery(SHARD_COUNT)
     for atomic in log:
-        recovery.apply_section(encode_section([group for _, group in atomic]))
+        recovery.apply_groups(decode_section(encode_section([group for _, group in atomic])))
     return recovery.finish()
 
 

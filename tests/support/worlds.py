@@ -112,7 +112,7 @@ def table_of(log: Sequence[Sequence[bytes]]) -> RunTable:
     """Return the runs that a log holds, as recovery builds them."""
     recovery = Recovery(SHARD_COUNT)
     for ticket in log:
-        recovery.apply_section(encode_section(ticket))
+        recovery.apply_groups(decode_section(encode_section(ticket)))
     return recovery.finish()
 
 
