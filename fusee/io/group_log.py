@@ -4,10 +4,12 @@
 
 Belongs to the node's thread. One write is in flight at a time; the frames of a bracket share
 writes. Effects come in the order of submission, and nothing is durable after an error (S-8).
+A single batch for an idle log, which is the normal case, does not pass through the queue.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -73,8 +75,8 @@ class GroupLog(QueuedLog):
 
     def submit(self, duty: Duty, on_done: Done) -> None:
         """Make a duty durable; see `GroupStorage`. Raises `EngineStopped` after a failure."""
-        steps = self._write(duty.batches) if isinstance(duty, Write) else self._maintain(duty)
-        self._add(steps, on_done)
+        if not (isinstance(duty, Write) and self._append_at_once(duty.batches, on_done)):
+            self._add(self._carry_out(duty), on_done)
 
     @property
     def wants_seal(self) -> bool:
@@ -122,12 +124,50 @@ class GroupLog(QueuedLog):
     def _lookup(self) -> Lookup:
         return Lookup(self._device.read, self._headers, self._content.log)
 
+    # ------------------------------------------------------------ the normal case
+
+    def _append_at_once(self, batches: Sequence[Batch], on_done: Done) -> bool:
+        """Write one batch without queueing it, if the log is idle and the segment has room.
+
+        Return whether the write has begun.
+        """
+        if len(batches) > 1 or self._waiting or self._is_writing or self.failed is not None:
+            return False
+        batch, content, writer = batches[0], self._content, self._writer
+        frame = batch_frame(batch, content.log_gen, self._stored.superblock.log_view)
+        offset = writer.offset
+        if offset + frame.size_bytes > writer.size_bytes:
+            return False
+        assert content.log.head == BatchId(batch.op - 1, batch.prev), "not the next batch"
+        buffer = self._device.buffer(frame.size_bytes)
+        place = writer.encode_frame(buffer, frame, batch.op - 1)
+        if offset < writer.due_offset <= writer.offset:
+            self.on_segment_due()
+        self._is_writing = True
+        appended = partial(self._appended, BatchId(batch.op, batch.hash), place, on_done)
+        self._submitter.submit(writer.file, offset, buffer, appended)
+        return True
+
+    def _appended(
+        self, batch: BatchId, place: FramePlace, on_done: Done, error: BaseException | None
+    ) -> None:
+        self._is_writing = False
+        if error is not None:
+            self.fail(error)
+        if self.failed is None:
+            self._content.log.append(batch, place)
+        on_done(self.failed)
+        if self._waiting:
+            self._turn()
+
     # ------------------------------------------------------------ duties
 
-    def _maintain(self, duty: Save | Stage | Install | Rewrite | Keep) -> Steps:
+    def _carry_out(self, duty: Duty) -> Steps:
         match duty:
             case Save():
                 return self._promise(duty)
+            case Write():
+                return self._write(duty.batches)
             case Stage():
                 return self._stage(duty)
             case Install():
@@ -177,7 +217,7 @@ class GroupLog(QueuedLog):
         places: list[FramePlace] = []
         yield from self._lay([batch_frame(b, content.log_gen, view) for b in batches], places)
         for batch, place in zip(batches, places, strict=True):
-            content.log.append(BatchId(batch.op, batch.hash), place)
+            content.log.append(identity_of(batch), place)
 
     def _seal(self) -> Steps:
         yield from self._lay([self._new_seal()], [])
@@ -310,13 +350,16 @@ class GroupLog(QueuedLog):
     def _lay(self, frames: list[NewFrame], places: list[FramePlace]) -> Steps:
         """Write frames; `places` tells where each of them lies."""
         writer = self._writer
-        while len(places) < len(frames):
-            if not writer.has_room(frames[len(places)].size_bytes):
-                yield from self._make_room(frames[len(places)])
-            count, size_bytes = writer.take(frames, len(places))
+        while (start := len(places)) < len(frames):
+            count, size_bytes = writer.take(frames, start)
+            if not count:
+                yield from self._make_room(frames[start])
+                continue
             file, offset = writer.file, writer.offset
             buffer = self._device.buffer(size_bytes)
-            places += writer.encode(buffer, frames[len(places) : len(places) + count])
+            places += writer.encode(buffer, frames[start : start + count])
+            if offset < writer.due_offset <= writer.offset:
+                self.on_segment_due()
             yield file, offset, buffer
 
     def _make_room(self, frame: NewFrame) -> Steps:

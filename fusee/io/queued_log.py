@@ -43,11 +43,10 @@ class QueuedLog(OpenLog[MemberWriter]):
     @property
     def busy(self) -> bool:
         """Whether a duty is under way."""
-        return bool(self._waiting)
+        return self._is_writing or bool(self._waiting)
 
     def _add(self, steps: Steps, on_done: Done) -> None:
-        if self.failed is not None:
-            self._check_running()
+        self._check_running()
         self._waiting.append((steps, on_done))
         self._turn()
 

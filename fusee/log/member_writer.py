@@ -66,17 +66,19 @@ class MemberWriter(SegmentWriter):
     """Whether the last frame is a witness of all before it."""
 
     def take(self, frames: Sequence[NewFrame], start: int) -> tuple[int, int]:
-        """Return how many frames from `start` on go out in one write, and their size in bytes."""
-        room_bytes = min(self.size_bytes - self.offset, BRACKET_WRITE_BYTES)
-        end = start
-        size_bytes = 0
-        while end < len(frames):
-            next_bytes = frames[end].size_bytes
-            if end > start and size_bytes + next_bytes > room_bytes:
+        """Return how many frames from `start` on go out in one write, and their size in bytes.
+
+        The count is 0 if the first one does not fit into this segment.
+        """
+        count = size_bytes = 0
+        for frame in frames[start:]:
+            with_frame = size_bytes + frame.size_bytes
+            if self.offset + with_frame > self.size_bytes:
                 break
-            size_bytes += next_bytes
-            end += 1
-        return end - start, size_bytes
+            if count and with_frame > BRACKET_WRITE_BYTES:
+                break
+            count, size_bytes = count + 1, with_frame
+        return count, size_bytes
 
     def encode(self, buffer: memoryview, frames: Sequence[NewFrame]) -> list[FramePlace]:
         """Fill the buffer, to be written at `offset`, and return where each frame will lie."""
@@ -84,28 +86,36 @@ class MemberWriter(SegmentWriter):
         durable_op = _durable_op(frames)
         filled_bytes = 0
         for frame in frames:
-            size_bytes = frame.size_bytes
-            digest = encode_frame_into(
-                buffer[filled_bytes : filled_bytes + size_bytes],
-                self.offset,
-                self.file_key,
-                kind=frame.kind,
-                boot_count=self.boot_count,
-                local_seq=self.next_seq,
-                log_gen=frame.log_gen,
-                accept_view=frame.accept_view,
-                # A bracket may begin at a checkpoint that the log before it does not reach.
-                durable_op=min(durable_op, frame.op),
-                op=frame.op,
-                prev_local=self.prev_local,
-                body_hash=frame.body_hash,
-                body=frame.body,
-            )
-            places.append(FramePlace(self.header.number, self.offset, size_bytes))
-            self.advance(digest, size_bytes)
-            filled_bytes += size_bytes
-        self.is_sealed = frames[-1].kind == FrameKind.SEAL
+            part = buffer[filled_bytes : filled_bytes + frame.size_bytes]
+            # A bracket may begin at a checkpoint that the log before it does not reach.
+            places.append(self.encode_frame(part, frame, min(durable_op, frame.op)))
+            filled_bytes += frame.size_bytes
         return places
+
+    def encode_frame(self, buffer: memoryview, frame: NewFrame, durable_op: int) -> FramePlace:
+        """Fill a buffer of the frame's size, to be written at `offset`, and return that place.
+
+        `durable_op` is how far the log is durable while the frame is being written (S-1).
+        """
+        place = FramePlace(self.header.number, self.offset, frame.size_bytes)
+        digest = encode_frame_into(
+            buffer,
+            self.offset,
+            self.file_key,
+            kind=frame.kind,
+            boot_count=self.boot_count,
+            local_seq=self.next_seq,
+            log_gen=frame.log_gen,
+            accept_view=frame.accept_view,
+            durable_op=durable_op,
+            op=frame.op,
+            prev_local=self.prev_local,
+            body_hash=frame.body_hash,
+            body=frame.body,
+        )
+        self.advance(digest, frame.size_bytes)
+        self.is_sealed = frame.kind == FrameKind.SEAL
+        return place
 
 
 def _durable_op(frames: Sequence[NewFrame]) -> int:

@@ -86,7 +86,7 @@ class OpenedLog(Protocol):
         ...
 
     def look(self) -> None:
-        """See to what is not urgent; called with every alarm. Raises what has stopped the log."""
+        """See to what is not urgent; called with every tick. Raises what has stopped the log."""
         ...
 
     def close(self) -> bool:
@@ -227,7 +227,7 @@ class NodeThread:
     @property
     def time_bounds(self) -> TimeBounds:
         """Between which times the clock of this machine is believed."""
-        return self.node.time_bounds
+        return self.node.replica.state.time_bounds
 
     @property
     def decided(self) -> DecidedBatches:
@@ -377,7 +377,6 @@ class NodeThread:
         try:
             if self.node.on_alarm(late_ns):
                 self._do_chores()
-            self._log.look()
         except Exception as error:  # GN-5. The loop would only log it.
             self.node.stop(error)
 
@@ -391,6 +390,7 @@ class NodeThread:
             self._tls.look(clock.wall_us() / 1e6)
             self._peers.look()
         self.handovers.look()
+        self._log.look()
 
     def _report_views(self) -> None:
         """Log and save the views that have begun. A tick does this, so no failover waits for it."""
