@@ -42,7 +42,7 @@ def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
             raise _changed(op)
         entry = entry_of(batch, Place.DURABLE)
         if op < kept_op:
-            entry.batch = None
+            entry.batch, entry.size_bytes = None, 0
         tail.append(entry)
     return tail
 

@@ -32,13 +32,13 @@ def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready)
     """The primary of the view has ordered a batch."""
     if message.view != state.view or not state.is_normal or state.is_primary:
         return
-    accept(state, message, now_ns, ready)
+    accept(state, state.primary, message, now_ns, ready)
 
 
-def accept(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready) -> None:
+def accept(state: ReplicaState, primary: int, message: Prepare, now_ns: int, ready: Ready) -> None:
     """Take a Prepare of the current view. The replica must be a backup in status normal."""
     for batch in decoded(state, (message.batch,)):
-        state.heard_ns[state.primary] = now_ns
+        state.heard_ns[primary] = now_ns
         take(state, batch, ready)
         learn(state, message.commit)
         if batch.op > state.head_op:

@@ -48,7 +48,8 @@ def set_commit(state: ReplicaState, op: int) -> None:
     """Everything up to `op` of this log is decided."""
     assert state.commit_op <= op <= state.head_op
     state.commit_op = OpNumber(op)
-    limits = state.limits
-    state.tail.forget(
-        state.whole_op, kept_batches=limits.kept_batches, kept_bytes=limits.kept_bytes
-    )
+    tail, limits = state.tail, state.limits
+    if op - tail.base.op > limits.kept_batches or tail.size_bytes > limits.kept_bytes:
+        # A sixteenth more than is needed, so that the next commits have nothing to drop.
+        kept_batches = limits.kept_batches - limits.kept_batches // 16
+        tail.forget(state.whole_op, kept_batches=kept_batches, kept_bytes=limits.kept_bytes)

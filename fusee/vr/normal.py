@@ -23,10 +23,11 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import OpNumber
 from fusee.log.batch import DATA, build_batch
 from fusee.vr import checkpoints, clocks, learning, writing
-from fusee.vr.backup import acknowledge
+from fusee.vr.backup import send_ack
 from fusee.vr.choice import Diverged
 from fusee.vr.deciding import decide
 from fusee.vr.messages import Prepare
+from fusee.vr.promises import may_vouch
 from fusee.vr.quorum import quorum_op
 from fusee.vr.state import ReplicaStatus
 
@@ -162,9 +163,9 @@ def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
 
 def after_write(state: ReplicaState, ready: Ready, *, has_moved: bool) -> None:
     """A write has ended: say what is durable now, or count it, and write on."""
-    if has_moved and state.is_normal:
+    if has_moved and state.status is ReplicaStatus.NORMAL:
         if state.is_primary:
             decide(state)
-        else:
-            acknowledge(state, ready)
+        elif may_vouch(state):
+            send_ack(state, ready)
     writing.pump(state, ready)

@@ -281,8 +281,8 @@ class Replica:
         state = self.state
         if state.is_steady and message.view == state.view and message.epoch == state.epoch:
             ready = Ready(is_routine=True)
-            if type(message) is Prepare and not state.is_primary:
-                backup.accept(state, message, now_ns, ready)
+            if type(message) is Prepare and slot == state.primary:
+                backup.accept(state, slot, message, now_ns, ready)
                 return ready if state.is_steady else self.look(ready, now_ns)
             if type(message) is PrepareOk and self._is_plain_ack(slot, message):
                 normal.count_ack(state, slot, message.durable)

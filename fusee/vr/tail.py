@@ -29,16 +29,13 @@ class Entry(msgspec.Struct, gc=False):
     prev: bytes
     place: Place
     batch: Batch | None
+    size_bytes: int = 0
+    """How much memory the body takes."""
 
     @property
     def is_on_disk_only(self) -> bool:
         """Whether the body is whole and no longer in memory; then the batch is decided."""
         return self.batch is None and self.place is Place.DURABLE
-
-    @property
-    def size_bytes(self) -> int:
-        """How much memory the body takes."""
-        return 0 if self.batch is None else len(self.batch.data)
 
     def held(self) -> Held:
         """Return what a message says of this op."""
@@ -47,7 +44,7 @@ class Entry(msgspec.Struct, gc=False):
 
 def entry_of(batch: Batch, place: Place) -> Entry:
     """Return the entry of a batch whose body is at hand."""
-    return Entry(batch.op, batch.hash, batch.prev, place, batch)
+    return Entry(batch.op, batch.hash, batch.prev, place, batch, len(batch.data))
 
 
 class LogTail:
@@ -161,9 +158,8 @@ class LogTail:
 
     def mend(self, entry: Entry, batch: Batch) -> None:
         """A damaged entry has its body again."""
-        self.size_bytes -= entry.size_bytes
-        entry.batch = batch
-        self.size_bytes += entry.size_bytes
+        self.size_bytes += len(batch.data) - entry.size_bytes
+        entry.batch, entry.size_bytes = batch, len(batch.data)
 
     def forget(self, op: int, *, kept_batches: int = 0, kept_bytes: int = 0) -> None:
         """Drop entries up to `op`, oldest first; the driver reads those from the disk.

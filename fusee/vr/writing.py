@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 def append(state: ReplicaState, batch: Batch) -> None:
     """Put a batch at the head of the log, in memory. `pump` writes it."""
-    state.tail.append(Entry(batch.op, batch.hash, batch.prev, Place.MEMORY, batch))
+    state.tail.append(Entry(batch.op, batch.hash, batch.prev, Place.MEMORY, batch, len(batch.data)))
     state.head_op, state.head_hash = batch.op, batch.hash
     state.head_ts_us = max(state.head_ts_us, batch.ts_us)
     if batch.kind != DATA:

@@ -109,18 +109,19 @@ class FrameDecoder:
 
     def __init__(self, body_bytes_max: int = WIRE_FRAME_BYTES_MAX) -> None:
         self.body_bytes_max = body_bytes_max
-        self._buffer = bytearray()
+        self.buffer = bytearray()
+        """What has come and has not been taken. Read only."""
         self._bad: BadFrame | None = None
 
     @property
     def is_between_frames(self) -> bool:
         """Whether everything that came has been taken."""
-        return not self._buffer and self._bad is None
+        return not self.buffer and self._bad is None
 
     def feed(self, data: bytes) -> None:
         """Take the next bytes of the stream."""
         if self._bad is None:
-            self._buffer += data
+            self.buffer += data
 
     def take(self) -> Frame | None:
         """Return the next whole frame, None until more bytes come.
@@ -129,7 +130,7 @@ class FrameDecoder:
         """
         if self._bad is not None:
             raise self._bad
-        buffer = self._buffer
+        buffer = self.buffer
         if not buffer:
             return None
         if len(buffer) < HEADER_SIZE:
@@ -155,12 +156,12 @@ class FrameDecoder:
         """The stream has ended. Raises `BadFrame` when that was within a frame."""
         if self._bad is not None:
             raise self._bad
-        if self._buffer:
+        if self.buffer:
             raise self._give_up(FrameFault.CUT_OFF)
 
     def _check_header(self) -> None:
         """Raise `BadFrame` if a field is wrong in the part of the header that has arrived."""
-        buffer = self._buffer
+        buffer = self.buffer
         if not MAGIC.startswith(bytes(buffer[:2])):
             raise self._give_up(FrameFault.NOT_A_FRAME)
         if len(buffer) > 2 and buffer[2] != VERSION:
@@ -172,7 +173,7 @@ class FrameDecoder:
 
     def _give_up(self, fault: FrameFault) -> BadFrame:
         self._bad = BadFrame(fault)
-        self._buffer.clear()
+        self.buffer.clear()
         return self._bad
 
 

@@ -17,6 +17,7 @@ the protocol ends it with a named fault. The driver sends `take_output()`, and h
 
 from __future__ import annotations
 
+from functools import partial
 from hashlib import blake2b
 from typing import TYPE_CHECKING
 
@@ -64,6 +65,7 @@ class Ended(msgspec.Struct, frozen=True):
 
 
 _KIND_FOR = {Purpose.PROTOCOL: FrameKind.MESSAGE, Purpose.CALLS: FrameKind.CALL}
+_new_checksum = partial(blake2b, digest_size=CHECKSUM_SIZE)
 _encode = msgspec.msgpack.Encoder().encode
 _decode_hello: Callable[[Body], Hello | AdminHello] = body_decoder(Hello | AdminHello)
 _decode_answer: Callable[[Body], Welcome | Refused] = body_decoder(Welcome | Refused)
@@ -119,7 +121,8 @@ class Session:
         self._decoder.feed(data)
         try:
             while (
-                self.ended is None
+                self._decoder.buffer
+                and self.ended is None
                 and self.visitor is None
                 and (frame := self._decoder.take()) is not None
             ):
@@ -213,21 +216,17 @@ class Session:
 
 def message_frame(group_id: bytes, message: bytes) -> bytes:
     """Return the frame that carries an encoded message within a group."""
-    return encode_frame(FrameKind.MESSAGE, _checksum(group_id, message), message)
+    return encode_frame(FrameKind.MESSAGE, _new_checksum(message, key=group_id).digest(), message)
 
 
 def call_frame(group_id: bytes, said: bytes) -> bytes:
     """Return the frame that carries what an application says to another one."""
-    return encode_frame(FrameKind.CALL, _checksum(group_id, said), said)
+    return encode_frame(FrameKind.CALL, _new_checksum(said, key=group_id).digest(), said)
 
 
 def opened(group_id: bytes, body: bytes) -> memoryview:
     """Return what a frame between replicas carries. Raises `BadFrame` if it is damaged."""
     data = memoryview(body)[CHECKSUM_SIZE:]
-    if body[:CHECKSUM_SIZE] != _checksum(group_id, data):
+    if body[:CHECKSUM_SIZE] != _new_checksum(data, key=group_id).digest():
         raise BadFrame(FrameFault.DAMAGED)
     return data
-
-
-def _checksum(group_id: bytes, data: bytes | memoryview) -> bytes:
-    return blake2b(data, digest_size=CHECKSUM_SIZE, key=group_id).digest()

@@ -1,6 +1,6 @@
 DESCRIPTION = "Decided batches leave memory only for their size, never for their number (J15)."
 MODULE = "fusee.vr.deciding"
-FRAGMENT = "kept_batches=limits.kept_batches"
+FRAGMENT = "kept_batches=kept_batches"
 INSTEAD = "kept_batches=op"
 LEVEL = "protocol"
 SCENARIO = "far_logs_are_staged"

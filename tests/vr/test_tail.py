@@ -21,7 +21,7 @@ def tail_of(*places: Place) -> LogTail:
         batch = build_batch(GROUP, 1, 1, OpNumber(op), tail.head.hash, 0, 0, [(0, b"x")])
         entry = entry_of(batch, place)
         if place is Place.DAMAGED:
-            entry.batch = None
+            entry.batch, entry.size_bytes = None, 0
         tail.append(entry)
     return tail
 
