@@ -1,0 +1,167 @@
+"""What a step may cost on a group of three replicas, in Python calls of all three together.
+
+Engines, nodes, sessions, logs and run stores are the real ones, on real files and sockets. To make
+the counts the same on every machine, time is virtual and the work of all threads runs on one
+loop. The sockets are local pairs, which deliver within the call that sends.
+
+The total includes asyncio's transports. A node runs on uvloop where that is installed, and then
+makes none of those calls.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import AsyncExitStack
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee import Cluster, Engine
+from fusee.embed.membership import Space, checked_self, open_node, take_seat
+from fusee.embed.programs import Registry
+from fusee.embed.replica_store import ReplicaStore
+from fusee.io.log_files import read_superblock
+from fusee.io.submitter import Submitter
+from fusee.io.surroundings import Surroundings, run_here
+from fusee.node.member_log import MemberLog
+from fusee.node.node_thread import NodeThread
+from fusee.store.stores import StoreFiles
+from tests.budgets.test_local import COUNT, SIZES, TimedDevice, chain
+from tests.support.call_counts import CallCounts, counted_calls
+from tests.support.clusters import found
+from tests.support.counting import count_up
+from tests.support.virtual_time import VirtualClock, VirtualTimeLoop
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+    from pathlib import Path
+
+    from fusee.base.clock import Clock
+    from fusee.embed.assembly import Assembly, Wake
+
+IDLE_S = 10
+
+
+class LocalSocket(socket.socket):
+    """One end of a local pair, which ignores the options of TCP."""
+
+    def setsockopt(self, *_: Any) -> None:
+        pass
+
+
+class GroupLoop(VirtualTimeLoop):
+    """Connects replicas by local socket pairs."""
+
+    def __init__(self, clock: VirtualClock) -> None:
+        super().__init__(clock)
+        self._listeners: dict[int, Callable[[], Any]] = {}
+
+    async def create_server(self, factory: Any, host: str, port: int) -> asyncio.Server:
+        self._listeners[port] = factory
+        return await super().create_server(factory, host, port)
+
+    async def create_connection(self, factory: Any, host: str, port: int, **_: Any) -> Any:
+        if port not in self._listeners:
+            raise ConnectionRefusedError
+        ours, theirs = (LocalSocket(fileno=end.detach()) for end in socket.socketpair())
+        await self.connect_accepted_socket(self._listeners[port], theirs)
+        return await super().create_connection(factory, sock=ours)
+
+
+class LoopSubmitter(Submitter):
+    """Runs the writer thread's code as a callback of the loop."""
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args, is_owner_busy=False)
+
+    def _has_thread(self) -> bool:
+        return True
+
+    def _hand_over(self, write: Any) -> None:
+        super()._hand_over(write)
+        self._writes.put(None)
+        asyncio.get_running_loop().call_soon(self._work)
+
+
+class LoopNode(NodeThread):
+    """Runs the node's thread as a task of the application's loop."""
+
+    async def open(self, host: str, port: int) -> int:
+        self.task = self._loop.create_task(self._live(host, port))
+        return await asyncio.wrap_future(self._opened)
+
+    def close(self, timeout_s: float = 0.0) -> bool:
+        self._on_news = lambda news: None
+        self._is_over.set()
+        return True
+
+
+def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopNode]) -> Engine:
+    """Return an engine that is put together as `assemble_member` does it."""
+    around = Surroundings(
+        clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None
+    )
+
+    async def assemble(_: Clock, wake: Wake) -> Assembly:
+        device, space = TimedDevice(path, clock), Space(wake)
+        superblock = read_superblock(device)
+        me, store = (
+            checked_self(superblock, cluster),
+            ReplicaStore(StoreFiles(path), superblock, wake),
+        )
+        open_log = partial(
+            MemberLog,
+            device,
+            around,
+            on_space=space.tell,
+            sizes=SIZES,
+            make_submitter=LoopSubmitter,
+        )
+        loop = asyncio.get_running_loop()
+        node = LoopNode(me, open_log, around, wake, shelf=store.shelf, loop=loop)
+        nodes.append(node)
+        await open_node(node, store, me, cluster)
+        return take_seat(node, space, clock, store, cluster.me)
+
+    registry = Registry([count_up])
+    return Engine(assemble, registry, has_admin=False, blocked_after_s=None, surroundings=around)
+
+
+def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCounts:
+    """Return the calls of some work on the primary, until all three run stores have all of it."""
+    clock, addresses, nodes = VirtualClock(), found(path), []
+
+    async def measure(engines: list[Engine]) -> CallCounts:
+        await engines[0].run(count_up, "warm", 10)
+        await asyncio.sleep(2)
+        (primary,) = (engine for engine in engines if engine.life.member.roles.leads)
+        reign = primary.life.core.log.reign
+        with counted_calls() as counts:
+            await work(primary)
+            await asyncio.sleep(0.3)
+        log = primary.life.core.log
+        assert log.role.reign == reign
+        assert {engine.life.core.table.index.applied_op for engine in engines} == {log.committed_op}
+        return counts
+
+    async def main() -> CallCounts:
+        async with AsyncExitStack() as stack:
+            stack.push_async_callback(lambda: asyncio.gather(*(node.task for node in nodes)))
+            engines = [
+                replica(path / name, Cluster(name, addresses), clock, nodes) for name in addresses
+            ]
+            return await measure([await stack.enter_async_context(one) for one in engines])
+
+    with asyncio.Runner(debug=False, loop_factory=lambda: GroupLoop(clock)) as runner:
+        return runner.run(main())
+
+
+def test_a_replicated_step_keeps_its_budget(tmp_path: Path) -> None:
+    calls_of(chain, tmp_path).check(COUNT, own_max=385, total_max=490)
+
+
+def test_an_idle_group_keeps_its_budget_and_wakes_no_engine(tmp_path: Path) -> None:
+    counts = calls_of(lambda _: asyncio.sleep(IDLE_S), tmp_path)
+
+    assert not [name for name in counts.own if name.startswith("embed/pump.py")]
+    counts.check(IDLE_S, own_max=9_000, total_max=11_000)
