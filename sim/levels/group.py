@@ -24,7 +24,7 @@ __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "group"
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5, "trials": 1}
-_NOT_HERE: Final = ("beyond:", "members:", "set-back:")
+_NOT_HERE: Final = ("beyond:", "members:", "set-back:", "upgrade:")
 MARKS: Final = (*(m for m in protocol.MARKS if not m.startswith(_NOT_HERE)), "rot:superblock")
 
 

@@ -26,10 +26,11 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "protocol"
-FAMILIES: Final = (*FAULTS, "beyond", "members", "set-back")
+FAMILIES: Final = (*FAULTS, "beyond", "members", "set-back", "upgrade")
 _BEYOND_SHARE: Final = 0.05
 _CHANGE_SHARE: Final = 0.25
 _RESTORED_SHARE: Final = 0.2
+_UPGRADE_SHARE: Final = 0.25
 _ALONE_SHARE: Final = 0.2
 """So many of the groups whose members change begin with one."""
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5}
@@ -68,6 +69,8 @@ MARKS: Final = (
     "set-back:noticed",
     "start:unknown",
     "store:ruined",
+    "upgrade:raised-in-faults",
+    "upgrade:rolled-back",
 )
 
 
@@ -85,7 +88,9 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
     if "set-back" not in options.without and stream(seed, "set back").random() < _RESTORED_SHARE:
         return outcome_of(seed, World(seed, _plan_of_sound(seed, options), is_restored=True))
     plan, has_operator = plan_of(seed, options)
-    return outcome_of(seed, World(seed, plan, has_operator=has_operator))
+    is_upgraded = "upgrade" not in options.without
+    is_upgraded &= stream(seed, "is upgraded").random() < _UPGRADE_SHARE
+    return outcome_of(seed, World(seed, plan, has_operator=has_operator, is_upgraded=is_upgraded))
 
 
 def is_beyond(seed: int) -> bool:

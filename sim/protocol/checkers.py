@@ -4,7 +4,8 @@ J1 one batch is decided per op     J3 promises never go back        J7 an ack te
 J2 what was acknowledged stays     J4 one primary, one batch a view
 J11 an answer knows of everything that was acknowledged before its question
 J13 the group time of a batch is never behind that of the batch before it
-What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`, J15 in `bounds`.
+What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`, J15 in `bounds`,
+K-4 in `format_levels`.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from fusee.vr.messages import NOTHING
 from fusee.vr.state import ReplicaStatus
 from sim.protocol import bounds
 from sim.protocol.broken import Broken
+from sim.protocol.format_levels import FormatLevels
 from sim.protocol.logs import Logs
 
 if TYPE_CHECKING:
@@ -26,7 +28,7 @@ if TYPE_CHECKING:
     from sim.protocol.member import Member
 
 
-_Seen = tuple[int, int, int, int, int, int, int, ReplicaStatus]
+_Seen = tuple[int, int, int, int, int, int, int, int, ReplicaStatus]
 """Life and generation of the log first; then all else of a member that seldom changes."""
 
 
@@ -45,6 +47,7 @@ class Checkers:
         """Kinds of duties that members had."""
         self.views: set[tuple[int, int]] = set()
         """Epoch and view of all that anybody has entered."""
+        self.levels = FormatLevels()
         self._logs = Logs()
         self._seen: dict[int, _Seen] = {}
         self._commit_op: dict[tuple[int, int], int] = {}
@@ -66,6 +69,7 @@ class Checkers:
         bounds.check_ordered(member, batch)
         if batch.kind == BatchKind.EPOCH:
             self._ends[batch.hash] = batch.epoch
+            self.levels.ordered(member, batch)
         if self._ends.get(batch.prev, -1) >= batch.epoch:
             raise Broken(f"op {batch.op} is ordered behind the end of epoch {batch.epoch} (M-2)")
         known = self._proposed.setdefault((batch.epoch, batch.view, batch.op), batch.hash)
@@ -96,6 +100,7 @@ class Checkers:
             member.life,
             state.log_gen,
             state.epoch,
+            state.table.format_level,
             state.view,
             state.saved_view,
             disk.view,
@@ -111,6 +116,7 @@ class Checkers:
                 self._logs.installed(member)
             self._keeps_promises(member)
             self._leads_alone(member)
+            self.levels.looked_at(member)
         key = (member.slot, member.life)
         before = self._commit_op.get(key, 0)
         if state.commit_op < before:

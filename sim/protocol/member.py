@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol
 
+from msgspec.structs import replace
+
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.batch import BatchKind
 from fusee.node.scrubbing import Scrubbing
 from fusee.vr.messages import PrepareOk
@@ -12,7 +15,7 @@ from fusee.vr.replica import Replica
 from fusee.vr.state import ReplicaState
 from fusee.vr.store_duties import Made, Ruined
 from sim.protocol.bounds import check_queues
-from sim.protocol.disk import MemberDisk
+from sim.protocol.disk import TIMING, MemberDisk
 from sim.protocol.short_path import check_replica
 from sim.protocol.store import checkpoint_at
 
@@ -77,6 +80,9 @@ class Member:
         self.numbers: dict[int, bytes] = {}
         """Whom its replica means by a number."""
         self._met: tuple[Row, ...] = ()
+        self.readable_level = NEWEST_LEVEL
+        self.timing = TIMING
+        """The release and the settings with which it is started the next time."""
         self.life = 0
         self.paused_until_ns = 0
         self.missed_ns = 0
@@ -127,7 +133,10 @@ class Member:
         self.missed_ns = 0
         self._stored_op = self.disk.store.applied.op
         plan = self.world.plan
-        self.replica = Replica(self.disk.replica_state(self.slot, plan.members, plan.limits))
+        state = self.disk.replica_state(self.slot, plan.members, plan.limits)
+        self.replica = Replica(
+            replace(state, readable_level=self.readable_level, timing=self.timing, silence_ns=0)
+        )
         self._scrubbing = Scrubbing(self.disk, self.replica)
         self.meet()
         self._do(self.replica.on_recovered(self.now_ns))
@@ -248,11 +257,11 @@ class Member:
         self._do(ready)
         return True
 
-    def wish(self, members: tuple[Row, ...]) -> bool:
-        """Let an operator ask for other members; say whether this one sees to it."""
+    def wish(self, members: tuple[Row, ...], level: int = 0) -> bool:
+        """Let an operator ask for members or a level; say whether this one sees to it."""
         if self.replica is None or self.paused_until_ns > self.world.now_ns:
             return False
-        is_taken = self.replica.wish(members)
+        is_taken = self.replica.wish(members, level)
         self.meet()
         return is_taken
 

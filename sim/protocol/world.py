@@ -31,6 +31,7 @@ from sim.protocol.member import Member
 from sim.protocol.numbers import number_for, receiver_of
 from sim.protocol.operator import Operator
 from sim.protocol.restored import Restored
+from sim.protocol.upgrade import Upgrade
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -60,6 +61,7 @@ class World:
         has_operator: bool = False,
         is_restored: bool = False,
         is_beyond: bool = False,
+        is_upgraded: bool = False,
     ) -> None:
         self.plan = plan
         self.now_ns = 0
@@ -89,6 +91,7 @@ class World:
         self.operator = Operator(self, seed) if has_operator else None
         self._restored = Restored(self, seed) if is_restored else None
         self._beyond = Beyond(self, seed) if is_beyond else None
+        self._upgrade = Upgrade(self, seed) if is_upgraded else None
         self._decay = Decay(self, seed)
         self._lost: set[int] = set()
 
@@ -126,7 +129,7 @@ class World:
         self.later(self._soon(self.plan.crash_every_ns), self._crash)
         self.later(self._soon(self.plan.pause_every_ns), self._pause)
         self._links.start()
-        for part in (self.operator, self._decay, self._restored, self._beyond):
+        for part in (self.operator, self._decay, self._restored, self._beyond, self._upgrade):
             if part is not None:
                 part.start()
         if self.plan.has("handover"):
@@ -198,6 +201,8 @@ class World:
 
     def _are_together(self) -> bool:
         if self.operator is not None and not self.operator.is_done:
+            return False
+        if self._upgrade is not None and not (self._away or self._upgrade.is_done):
             return False
         decided = len(self.checkers.decided) - 1
         for member in self.current():
@@ -309,6 +314,11 @@ class World:
         self._lost.add(member.slot)
         if member.is_up:
             member.lose_power(self.crash)
+
+    def restart(self, member: Member) -> None:
+        """End a member's process and start another at once."""
+        member.lose_power(self.crash)
+        self._start(member)
 
     def _start(self, member: Member) -> None:
         if not (member.is_up or member.disk.is_barred or member.slot in self._lost):

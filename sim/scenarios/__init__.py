@@ -30,6 +30,7 @@ MACHINERY = {
     "log_play",
     "member_play",
     "node_play",
+    "pause_play",
     "play",
     "role_group",
     "role_line",
@@ -37,6 +38,7 @@ MACHINERY = {
     "script",
     "script_device",
     "store_play",
+    "upgrade_play",
 }
 
 
