@@ -16,6 +16,7 @@ from fusee.cli.cluster_look import check, history, members, status
 from fusee.cli.cluster_new_id import new_id
 from fusee.cli.cluster_recover import recover
 from fusee.cli.cluster_replace import replace
+from fusee.cli.cluster_upgrade import upgrade
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv
@@ -29,7 +30,7 @@ def cluster() -> None:
 
 
 _LOOKING = (status, history, members, check)
-_CHANGING = (init, failover, grow, replace, decide, recover, new_id)
+_CHANGING = (init, failover, grow, replace, upgrade, decide, recover, new_id)
 for _command in (*_LOOKING, *_CHANGING):
     cluster.add_command(_command)
 

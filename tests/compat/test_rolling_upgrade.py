@@ -1,0 +1,144 @@
+"""A group of real processes is upgraded from the release, one replica at a time, under load."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from itertools import count
+
+import pytest
+
+from fusee.base.format_levels import NEWEST_LEVEL
+from tests.support.clusters import NAMES
+from tests.support.order_group import HANG_S, OrderGroup, order_group
+from tests.support.order_replica import STEPS
+from tests.support.release import release_environment, unpack_release
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.real,
+    pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14"),
+]
+LIVES = count()
+
+
+def put_under_load(group: OrderGroup, name: str) -> None:
+    """Wait until the group is whole and a replica that has just started completes orders."""
+    group.until_healthy()
+    prefix = f"{name}{next(LIVES)}"
+    group.tell(name, f"load {prefix}")
+    group.until(lambda: f"{prefix}-5" in group.results())
+
+
+def restart(group: OrderGroup, name: str, environment: dict[str, str] | None = None) -> None:
+    assert group.stop(name) == 0, group.log(name)
+    group.start(name, environment)
+    put_under_load(group, name)
+
+
+def lead(group: OrderGroup, name: str) -> None:
+    """Make a replica the primary, and wait until it has committed some orders."""
+
+    def leads() -> bool:
+        group.command("failover", "--to", name, "--yes")
+        return (group.document("status").get("primary") or {}).get("name") == name
+
+    group.until(leads)
+    done = len(group.results())
+    group.until(lambda: len(group.results()) > done + 10)
+
+
+def levels(group: OrderGroup) -> tuple[int, list[int]]:
+    """Return the group's level and those that its replicas read, once all of them answer."""
+    while True:
+        shown = group.document("upgrade")
+        readable = [one["readable_level"] for one in shown["replicas"]]
+        if None not in readable:
+            return shown["format_level"], readable
+        group.until_healthy()
+
+
+def test_a_group_is_upgraded_from_the_release_under_load_and_loses_nothing(tmp_path):
+    release = release_environment(unpack_release(tmp_path / "release"))
+    with order_group(tmp_path) as group:
+        for name in NAMES:
+            group.start(name, release)
+        group.until_blank(*NAMES)
+        init = [sys.executable, "-m", "fusee.cli", "cluster", "init", "--seed", group.seeds]
+        subprocess.run(init, env=release, check=True, capture_output=True, timeout=HANG_S)
+        for name in NAMES:
+            put_under_load(group, name)
+        assert levels(group) == (1, [1, 1, 1])
+
+        # Either release may lead the other, and an upgraded primary can be rolled back.
+        restart(group, "a")
+        lead(group, "a")
+        restart(group, "a", release)
+        assert levels(group) == (1, [1, 1, 1])
+        restart(group, "a")
+        restart(group, "b")
+        lead(group, "c")
+        refused = group.command("upgrade", "--finalize")
+        assert refused.exit_code == 5
+        assert "c reads only format level 1: upgrade Fusee on it" in refused.stderr
+
+        assert group.stop("c") == 0
+        shutil.copytree(tmp_path / "c", tmp_path / "c-at-level-1")
+        refused = group.command("upgrade", "--finalize")
+        assert refused.exit_code == 5
+        assert "c does not answer" in refused.stderr
+        group.start("c")
+        put_under_load(group, "c")
+        assert levels(group) == (1, [NEWEST_LEVEL] * 3)
+
+        group.until(lambda: group.command("upgrade", "--finalize").exit_code == 0)
+        group.until_healthy()
+        for name in NAMES:
+            group.kill(name)
+        for name in NAMES:
+            group.start(name)
+        put_under_load(group, "a")
+        assert levels(group) == (NEWEST_LEVEL, [NEWEST_LEVEL] * 3)
+
+        check_release_is_refused(group, release)
+        check_nothing_is_lost(group)
+
+
+def check_release_is_refused(group: OrderGroup, release: dict[str, str]) -> None:
+    """The release opens no upgraded directory, and the group refuses it on any other."""
+    directory = group.directory
+    assert group.stop("c") == 0
+    group.start("c", release)
+    assert group.stop("c") != 0
+    assert f"written in format {NEWEST_LEVEL}; this build reads format 1" in group.log("c")
+
+    (directory / "c").rename(directory / "c-upgraded")
+    (directory / "c-at-level-1").rename(directory / "c")
+    group.start("c", release)
+    why = f"the group has committed format level {NEWEST_LEVEL}, and replica c (slot 2) runs a"
+    group.until(lambda: why in group.log("a") and why in group.log("b"))
+    group.kill("c")
+
+    shutil.rmtree(directory / "c")
+    waits = group.log("c").count("belongs to no group yet")
+    group.start("c", release)
+    group.until(lambda: group.log("c").count("belongs to no group yet") > waits)
+    refused = group.command("replace", "c", "--with", group.addresses["c"])
+    assert refused.exit_code == 5
+    assert "c reads only level 1: upgrade Fusee on it" in refused.stderr
+
+
+def check_nothing_is_lost(group: OrderGroup) -> None:
+    """Every acknowledged order has its result on the upgraded group, and no key had two inputs."""
+    assert group.stop("a") == 0
+    group.start("a")
+    acked = [run_id for (run_id,) in group.printed("acked")]
+    told = group.printed("result")
+    for run_id in acked:
+        group.tell("b", f"result {run_id}")
+    group.until(lambda: len(group.printed("result")) == len(told) + len(acked))
+
+    assert all(value == run_id + "+" * STEPS for run_id, value in group.printed("result"))
+    assert group.results().keys() == set(acked)
+    assert len({key for key, _ in group.calls()}) == len({tuple(call) for call in group.calls()})
