@@ -20,6 +20,7 @@ from fusee.embed.programs import Registry
 from fusee.io.clock import SystemClock
 from fusee.io.surroundings import Surroundings
 from fusee.runtime.config import EngineConfig
+from fusee.vr.state import MS, Timing
 
 if TYPE_CHECKING:
     from fusee import Cluster
@@ -45,12 +46,16 @@ class SetClock(SystemClock):
         self.ahead_us = AHEAD_US[signal.Signals(signal_number)]
 
 
+TIMING = Timing(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=1000 * MS)
+"""Faults last four seconds at most. With the default timeouts few of them would end a view."""
+
+
 def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
     """Do as `Engine.open`, with a clock that follows signals."""
     clock, opening = SetClock(), Opening()
     for number in AHEAD_US:
         signal.signal(number, clock.set)
-    around = Surroundings(clock=clock)
+    around = Surroundings(clock=clock, timing=TIMING)
     return Engine(
         partial(assemble_member, Path(directory), cluster, around, opening),
         Registry(workflows),

@@ -146,8 +146,7 @@ async def measure(directory: Path, strike: str, rounds: int, settle_s: float) ->
             took_ms.append(failover.took_ms)
             process = group[failover.old].process
             if strike != "hand-over":
-                # Also who was only paused: its loop has been late, and the group would now have
-                # more patience with it (N-13).
+                # A paused primary is killed too. If it came back, the group would back off (N-14).
                 await process.kill()
                 await process.start()
     return took_ms

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 import time
@@ -15,6 +14,7 @@ from typing import Any
 from click.testing import CliRunner, Result
 
 from fusee.cli.main import cli
+from tests.support import children
 from tests.support.clusters import NAMES, free_addresses
 from tests.support.release import ROOT
 
@@ -41,7 +41,7 @@ class OrderGroup:
             self.processes[name] = subprocess.Popen(
                 [sys.executable, *command],
                 cwd=ROOT,
-                env=environment or os.environ,
+                env=environment or children.environment(),
                 stdin=subprocess.PIPE,
                 stdout=out,
                 stderr=log,
