@@ -50,7 +50,7 @@ class LogAxis:
         return [10.0**power for power in range(first, last + 1)]
 
 
-def _element(name: str, content: str = "", **attributes: object) -> str:
+def _element(name: str, content: str = "", /, **attributes: object) -> str:
     pairs = " ".join(f'{key.replace("_", "-")}="{value}"' for key, value in attributes.items())
     return f"<{name} {pairs}>{content}</{name}>" if content else f"<{name} {pairs}/>"
 

@@ -72,7 +72,7 @@ class EngineResult(Struct):
     packages: list[str]
     status: Literal["measured", "missing", "failed"]
     figures: Figures | None = None
-    problems: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list[str])
     """Why the engine is missing, or why each trial without a result has none."""
 
 

@@ -30,7 +30,7 @@ class Servers:
 
     def __init__(self, directory: Path, cache: Path) -> None:
         self.directory, self.cache = directory, cache
-        self._started: list[tuple[subprocess.Popen[bytes], Path, signal.Signals]] = []
+        self._started: list[tuple[subprocess.Popen[Any], Path, signal.Signals]] = []
 
     def start(
         self,

@@ -18,11 +18,13 @@ from pathlib import Path
 from time import perf_counter
 from typing import NoReturn
 
+from bench.engines import usage
 from bench.engines.drivers import Driver
 from bench.engines.phases import Chain, Phases, Throughput
 from bench.engines.servers import Servers
 
 RESULT_FILE = "result.json"
+SETTLE_CHECK_S, SETTLE_CHECKS_MAX, SETTLED_CPU_SHARE = 0.3, 10, 0.15
 
 
 @dataclass
@@ -38,11 +40,24 @@ class Samples:
     """The time spent in the phases, without starting the engine."""
 
 
+async def settle() -> None:
+    """Wait a few seconds at most for the servers' start-up work to end.
+
+    Temporal answers calls while its system workers still start, which would slow the chain.
+    """
+    for _ in range(SETTLE_CHECKS_MAX):
+        before = usage.cpu_s()
+        await asyncio.sleep(SETTLE_CHECK_S)
+        if usage.cpu_s() - before < SETTLED_CPU_SHARE * SETTLE_CHECK_S:
+            return
+
+
 async def measure(name: str, servers: Servers, window_s: float, seed: int) -> Samples:
     """Start the engine and measure it. Each load lasts one window, and the other phases two."""
     module, _, variant = name.partition("-")
     driver: Driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
     settings = await driver.start(variant, servers)
+    await settle()
     phases, began = Phases(driver, servers.directory), perf_counter()
     await phases.chain(window_s / 2)  # Warm-up.
     chain = await phases.chain(2 * window_s)

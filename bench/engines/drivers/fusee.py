@@ -17,9 +17,6 @@ from bench.engines.servers import Servers
 from bench.engines.step import count_down_async, recording
 from fusee import Cluster, Context, Engine, workflow
 
-SETTLE_S = 1.0
-"""A new group adapts its timeouts at first."""
-
 
 @workflow
 async def chain(ctx: Context, run: int, left: int) -> int:
@@ -57,7 +54,6 @@ class FuseeDriver(Driver):
         if not recording.stamps:  # The step ran in another process, so that one is the primary.
             failover = ("failover", "--to", me, "--yes")
             await asyncio.to_thread(cluster_command, ROOT, addresses, *failover)
-        await asyncio.sleep(SETTLE_S)
 
     async def run(self, number: int, steps: int) -> int:
         return await self._engine.run(chain, f"run-{number}", number, steps)
