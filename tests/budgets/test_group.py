@@ -25,6 +25,7 @@ from fusee.io.submitter import Submitter
 from fusee.io.surroundings import Surroundings, run_here
 from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
+from fusee.runtime.config import EngineConfig
 from fusee.store.stores import StoreFiles
 from tests.budgets.test_local import COUNT, SIZES, TimedDevice, chain
 from tests.support.call_counts import CallCounts, counted_calls
@@ -123,8 +124,8 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
         await open_node(node, store, me, cluster)
         return take_seat(node, space, clock, store, cluster.me)
 
-    registry = Registry([count_up])
-    return Engine(assemble, registry, has_admin=False, blocked_after_s=None, surroundings=around)
+    registry, config = Registry([count_up]), EngineConfig(blocked_after=None)
+    return Engine(assemble, registry, config, has_admin=False, surroundings=around)
 
 
 def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCounts:
