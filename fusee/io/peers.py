@@ -19,8 +19,11 @@ host; whatever they send, the group goes on.
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from collections import Counter
+from contextlib import suppress
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec.structs import replace
@@ -284,17 +287,10 @@ class Peers:
         self, slot: int, purpose: Purpose, host: str, port: int
     ) -> PeerConnection | None:
         """Connect with a member; None if that fails."""
-        loop = asyncio.get_running_loop()
         connection = self._connection(slot, purpose)
         try:
             async with asyncio.timeout(CALL_S):
-                await loop.create_connection(
-                    lambda: connection,
-                    host,
-                    port,
-                    ssl=self._tls.calling if self._tls is not None else None,
-                    server_hostname="" if self._tls is not None else None,
-                )
+                await self._connect(connection, host, port)
             return connection
         except Exception as error:  # Of TLS, the time limit, a name that can be none.
             connection.given_up()
@@ -307,6 +303,25 @@ class Peers:
         except asyncio.CancelledError:
             connection.given_up()
             raise
+
+    async def _connect(self, connection: PeerConnection, host: str, port: int) -> None:
+        """Try the addresses of a host in turn; raise the last error if none accepts."""
+        addresses = await _resolve(host)
+        for address in addresses:
+            try:
+                await asyncio.get_running_loop().create_connection(
+                    lambda: connection,
+                    address,
+                    port,
+                    ssl=self._tls.calling if self._tls is not None else None,
+                    server_hostname="" if self._tls is not None else None,
+                )
+                return
+            except (ssl.SSLError, ConnectionResetError):
+                raise  # The address accepted the connection, and the handshake failed.
+            except OSError:
+                if address == addresses[-1]:
+                    raise
 
     def _connection(
         self, wants: int | None = None, purpose: Purpose = Purpose.PROTOCOL
@@ -409,3 +424,15 @@ class Peers:
         if not self._has_failed:
             self._has_failed = True
             self._owner.on_failure(error)
+
+
+async def _resolve(host: str) -> list[str]:
+    """Return the distinct IP addresses of a host.
+
+    `create_connection` could resolve the name itself. But if uvloop's is cancelled meanwhile, it
+    abandons the look-up and later logs its failure as an exception that nobody retrieved.
+    """
+    with suppress(ValueError):
+        return [str(ip_address(host))]
+    found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys(str(entry[4][0]) for entry in found))
