@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
@@ -56,6 +57,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """Keep the collector off the modules of all tests: many tests collect at every event."""
+    freeze_live_objects()
+
+
+@pytest.fixture(autouse=True, scope="module")
+def frozen_after_module() -> Iterator[None]:
+    yield
+    freeze_live_objects()
+
+
+def freeze_live_objects() -> None:
+    """Keep the collector off modules and caches: many tests collect at every event."""
     gc.collect()
     gc.freeze()
