@@ -24,20 +24,43 @@ if TYPE_CHECKING:
     from fusee.embed.life import Life
     from fusee.embed.member import Member
     from fusee.embed.stored import Stored
+    from fusee.io.step_runner import StepRunner
 
 
 def services_of(life: Life) -> list[Service]:
     """Return the services of an engine whose core is wired, in the order in which they start."""
     assembly, config = life.assembly, life.config
-    services: list[Service] = []
+    services: list[Service] = [WorkerProcessService(life.runner)]
     if assembly.stored is not None:
         services.append(RunStoreService(life, assembly.stored))
+    elif life.member is not None:
+        services.append(FollowerService(life.member))
     services.append(LogMaintenanceService(life))
     if config.blocked_after is not None:
         services.append(WatchdogService(life, seconds(config.blocked_after)))
     if assembly.directory is not None and life.has_admin:
         services.append(AdminSocketService(life, assembly.directory.path))
     return services
+
+
+class WorkerProcessService(Service):
+    """Ends the worker processes of steps with `process=True` when the engine closes."""
+
+    def __init__(self, runner: StepRunner) -> None:
+        self._runner = runner
+
+    def close(self) -> None:
+        self._runner.close()
+
+
+class FollowerService(Service):
+    """Follows the group for a member without a run store; `RunStoreService` does it otherwise."""
+
+    def __init__(self, member: Member) -> None:
+        self._member = member
+
+    def tick(self) -> None:
+        self._member.look(is_slowed=False)
 
 
 class RunStoreService(Service):
