@@ -37,6 +37,7 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 ADMISSION_TIMEOUT_S = 30.0
+_CONTINUED, _FAILED, _NO_PRESSURE = Status.CONTINUED, Status.FAILED, Pressure.NONE
 
 
 class Client:
@@ -147,7 +148,7 @@ class Client:
     async def _admit(self) -> None:
         """Wait while the log is under pressure. Raises `Overloaded`; nothing is appended then."""
         self._check_usable()
-        if self.core.log.pressure is Pressure.NONE:
+        if self.core.log.pressure is _NO_PRESSURE:
             return
         if self.waiting_for_room >= WAITING_CALLS_MAX:
             raise Overloaded(
@@ -167,7 +168,7 @@ class Client:
             self.waiting_for_room -= 1
 
     def _is_under_pressure(self) -> bool:
-        return self.core.log.pressure is not Pressure.NONE
+        return self.core.log.pressure is not _NO_PRESSURE
 
     async def _refusing(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Make a call of the engine; a refusal leaves once what it rests on is committed."""
@@ -362,40 +363,34 @@ class Client:
 
     async def _end_of(self, found: Run | Finished) -> Closed:
         """Wait for the end of a run, or of the last of those that continue it."""
+        table = self.core.table
         while True:
-            workflow_id, ordinal = found.workflow_id, found.ordinal
+            key = found.workflow_id, found.ordinal
             if found.closed_status is None:
-                del found
-                found = await self._closed(workflow_id, ordinal)
+                del found  # A waiter must not keep a run in memory (PK-5).
+                future: asyncio.Future[Run] = self._loop.create_future()
+                take = partial(self._answer, future)
+                table.awaited.setdefault(key, []).append(take)
+                self._waiters.add(future)
+                try:
+                    found = await future
+                except BaseException:
+                    table.stop_waiting(key, take)
+                    raise
+                finally:
+                    self._waiters.discard(future)
             elif isinstance(found, Run):
                 await self.committed(found.last_ticket)
-            if found.closed_status is not Status.CONTINUED:
+            if found.closed_status is not _CONTINUED:
                 break
-            following = self.core.table.follow(workflow_id, ordinal)
+            following = table.follow(*key)
             if following is None:  # It was deleted while the waiters were told of this end.
-                raise messages.not_found(self.core.table, workflow_id, ordinal)
+                raise messages.not_found(table, *key)
             self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
             found, following = following, None
-        if found.closed_status is Status.FAILED:
-            self._unheard.hear(f"{workflow_id}/{ordinal}")
+        if found.closed_status is _FAILED:
+            self._unheard.hear(f"{found.workflow_id}/{found.ordinal}")
         return found.closed()
-
-    async def _closed(self, workflow_id: str, ordinal: int) -> Run:
-        """Wait for the end of an open run; return it as it is then."""
-        awaited, key = self.core.table.awaited, (workflow_id, ordinal)
-        future: asyncio.Future[Run] = self._loop.create_future()
-        take = partial(self._answer, future)
-        awaited.setdefault(key, []).append(take)
-        self._waiters.add(future)
-        try:
-            return await future
-        finally:
-            self._waiters.discard(future)
-            waiting = awaited.get(key)
-            if waiting is not None and take in waiting:
-                waiting.remove(take)
-                if not waiting:
-                    del awaited[key]
 
 
 def _ticket_of(found: Run | Finished) -> Ticket:

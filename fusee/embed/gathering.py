@@ -1,7 +1,8 @@
-"""While many turns wait, several iterations of a primary share a batch (GN-11).
+"""Let several iterations share a batch while many turns wait (GN-11).
 
-Whatever its size a batch costs each replica a write, two messages and some changes of thread: as
-much as twenty steps. Where runs queue for their turns anyway, fewer batches shorten that queue.
+Whatever its size, a batch costs a write, and in a group two messages and some changes of thread on
+each replica: as much as ten to twenty steps. When runs queue for their turns anyway, fewer batches
+shorten that queue.
 """
 
 from __future__ import annotations
@@ -18,12 +19,13 @@ GATHER_NS = 10_000_000
 class Gathering:
     """Says at the end of each iteration whether its groups wait for those of the next."""
 
-    __slots__ = ("_flushed_ns", "_monotonic_ns", "_turns")
+    __slots__ = ("_flushed_ns", "_monotonic_ns", "turns")
 
     def __init__(self, clock: Clock) -> None:
         self._monotonic_ns = clock.monotonic_ns
         self._flushed_ns = clock.monotonic_ns()
-        self._turns = 0
+        self.turns = 0
+        """How many turns wait for the next flush."""
 
     def goes_on(self, turns: int, turns_ahead: int) -> bool:
         """Return whether to leave out a flush, after so many turns and before so many more.
@@ -32,8 +34,8 @@ class Gathering:
         commit, and a run waits less for its batch than it will for its next turn.
         """
         now_ns = self._monotonic_ns()
-        self._turns += turns
-        if turns_ahead > 2 * self._turns and now_ns - self._flushed_ns < GATHER_NS:
+        self.turns += turns
+        if turns_ahead > 2 * self.turns and now_ns - self._flushed_ns < GATHER_NS:
             return True
-        self._turns, self._flushed_ns = 0, now_ns
+        self.turns, self._flushed_ns = 0, now_ns
         return False

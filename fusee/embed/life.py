@@ -193,7 +193,7 @@ class Life:
             assembly.node,
             steps_in_flight=self.runner.in_flight,
             yield_gil=assembly.yield_gil,
-            gathering=None if assembly.membership is None else Gathering(surroundings.clock),
+            gathering=None if assembly.node.is_instant else Gathering(surroundings.clock),
             seal_delay_s=assembly.seal_delay_s,
             clock_look_s=surroundings.clock_look_s,
             turns_max=surroundings.turns_max,

@@ -20,11 +20,8 @@ class StartOptions(msgspec.Struct, frozen=True):
     version: str | None = None
     request_id: str | None = None
     search: tuple[SearchChange, ...] = ()
-
-    @property
-    def attributes(self) -> Attributes:
-        """What a new run is found by."""
-        return changed({}, collect(self.search)) if self.search else {}
+    attributes: Attributes = {}
+    """What a new run is found by: the result of `search`. All those runs share it, unchanged."""
 
     def updated(
         self,
@@ -49,11 +46,11 @@ class StartOptions(msgspec.Struct, frozen=True):
             on_conflict or self.policy.on_conflict,
             reuse or self.policy.reuse,
         )
-        options = StartOptions(
+        changes = self.search if search is None else (*self.search, *search)
+        return StartOptions(
             policy,
             version or self.version,
             request_id or self.request_id,
-            self.search if search is None else (*self.search, *search),
+            changes,
+            check_count(changed({}, collect(changes))) if changes else {},
         )
-        check_count(options.attributes)
-        return options

@@ -124,7 +124,7 @@ class Pump:
                 raise
 
     def _iterate(self) -> None:
-        core, node = self._core, self._node
+        core, node, gathering = self._core, self._node, self._gathering
         ready, timers, due = core.ready, core.timers, core.parking.due
         turns_left = self.turns_max
         core.turning, core.has_answered = True, False
@@ -142,7 +142,7 @@ class Pump:
                     core.start(core.starting.popleft())
                 if ready and turns_left > 0:
                     continue  # What read-only steps brought may share this flush.
-            if self._gathering is not None and self._gathers(self._gathering, turns_left):
+            if gathering and (ready or gathering.turns) and self._gathers(gathering, turns_left):
                 break
             flushed = node.flush()
             if node.is_instant:
@@ -197,8 +197,8 @@ class Pump:
     def _seal_due(self) -> None:
         """Seal when nothing was written since the delay began; else begin a new delay."""
         self._seal = None
-        if self._closed:
-            return
+        if self._closed or self._scheduled:
+            return  # The last iteration of a busy period sets the timer again.
         node = self._node
         was_idle = not node.busy and node.batches_written == self._sealed_at_batch
         if was_idle and node.seal_if_idle():

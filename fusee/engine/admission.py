@@ -98,7 +98,8 @@ def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Ad
         case "use_existing":
             return Admitted(run, run.last_ticket, False, facts.input != started.input)
         case "terminate_existing":
-            _check_room(core)
+            if core.storage_full:
+                raise _no_room(core)
             return _replace(core, run, started)
         case "fail":
             error = AlreadyRunning(
@@ -110,7 +111,8 @@ def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Ad
 
 
 def _begin(core: Core, workflow_id: str, started: Started) -> Admitted:
-    _check_room(core)
+    if core.storage_full:
+        raise _no_room(core)
     run = core.table.add(workflow_id, started)
     ticket = core.append(run, [started], STARTS)
     core.queue(run)
@@ -128,10 +130,9 @@ def _replace(core: Core, run: Run, started: Started) -> Admitted:
     return Admitted(fresh, ticket, True)
 
 
-def _check_room(core: Core) -> None:
-    if core.storage_full:
-        error = StorageFull(
-            "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
-            f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
-        )
-        raise Refused(error, core.gate.committed)
+def _no_room(core: Core) -> Refused:
+    error = StorageFull(
+        "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
+        f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
+    )
+    return Refused(error, core.gate.committed)

@@ -28,7 +28,7 @@ from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.watch import TurnWatch
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.journal.texts import woken_from_outside
-from fusee.record.group import encode_records, with_marks
+from fusee.record.group import ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -146,7 +146,7 @@ class Core:
         is_large = len(data) >= WEIGHED_BYTES_MIN
         if is_large and len(data) > CHUNK_BYTES_MAX and len(records) > 1:
             return append_turn(self, run, list(records), marks)
-        head = run.head if marks == 0 else with_marks(run.head, marks)
+        head = run.head + ENCODED_MARKS[marks]
         group = head + data
         if is_large:
             data = memoryview(group)[len(head) :]  # Not twice in memory.
@@ -162,7 +162,7 @@ class Core:
         for run, records, marks in parts:
             data = encode_records(records)
             run.groups.append(data)
-            groups.append((run.shard, with_marks(run.head, marks) + data))
+            groups.append((run.shard, run.head + ENCODED_MARKS[marks] + data))
         ticket = self.log.append_together(groups)
         for run, _, _ in parts:
             run.last_ticket = ticket

@@ -291,7 +291,8 @@ class Run:
     @property
     def continues(self) -> Continues | None:
         """What the run before has left to this one, None where it continues none."""
-        self.facts()
+        if self.started is None:
+            self.facts()
         return self._continues
 
     @continues.setter

@@ -23,13 +23,16 @@ if TYPE_CHECKING:
     from fusee.engine.run import Run
     from fusee.record.kinds import AnyRecord
 
+STEP = OpKind.STEP
+"""On Python 3.11 it takes 0.1 µs to look up a member of an enum."""
+
 
 def arm(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
     """Set in motion an operation that the code has just called, or that replay left pending."""
     program = run.program
     if program is None or program.pending.get(op.position) is not op or op.cancel_requested:
         return
-    if op.kind is OpKind.STEP:
+    if op.kind is STEP:
         if run.in_flight or run.attempts or op.read_only:
             _arm_step(core, run, op, ticket)
         elif ticket > core.gate.committed:

@@ -323,6 +323,14 @@ class RunTable:
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
 
+    def stop_waiting(self, key: tuple[str, int], waiter: Callable[[Run], None]) -> None:
+        """Take a waiter out of `awaited`, if it is still there."""
+        waiters = self.awaited.get(key, [])
+        if waiter in waiters:
+            waiters.remove(waiter)
+            if not waiters:
+                del self.awaited[key]
+
     # ------------------------------------------------------------ leaving memory
 
     def release_finished(self) -> None:

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
 
 SIGNAL = Outcome.SIGNAL
+FAILED = Status.FAILED
 GRACE_US = 30_000_000
 """How long a returned run waits for effectful steps that nobody awaited."""
 
@@ -186,15 +187,8 @@ def _deliver(core: Core, run: Run, program: Program) -> None:
     program.deliver(arrival)
     if machine.mismatch is None and program.ending is None:
         _record_turn(core, run, program)
-    else:
-        _ended_or_held(core, run, program, arrival)
-
-
-def _ended_or_held(core: Core, run: Run, program: Program, arrival: Arrival) -> None:
-    """A live turn in which the code ended, or went where it cannot go on."""
-    machine = program.machine
-    ending = program.ending
-    if machine.mismatch is not None or (ending is not None and ending.hold):
+        return
+    if machine.mismatch is not None or (program.ending is not None and program.ending.hold):
         # The turn is not recorded, but what arrived is: no function runs again for it.
         machine.out.clear()
         run.inbox.appendleft(arrival)
@@ -326,7 +320,7 @@ def close(core: Core, run: Run, program: Program) -> None:
         _warn_of_abandoned(core, run, program)
     marks = program.machine.marks
     if ending.next_start is None:
-        records.append(Closed(ending.status, core.log.now_us(), ending.payload))
+        records.append(Closed(ending.status, core.log.recent_us, ending.payload))
         core.table.close(run, ending.status)
         marks |= CLOSES
     if run.outbox:
@@ -337,7 +331,7 @@ def close(core: Core, run: Run, program: Program) -> None:
         continuing.go_on(core, run, ending.next_start(), ending.unseen)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_said())
-    if ending.status is Status.FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
+    if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
         core.gate.when(run.last_ticket, core.on_unheard, (run.key, ending.text))
     closed(core, run)
 

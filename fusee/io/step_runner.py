@@ -52,6 +52,7 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 _set_current = CURRENT.set
+_STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
 
 
 class StepRunner:
@@ -123,7 +124,7 @@ class StepRunner:
             if (
                 self._waiting_async
                 or self._async_running >= self._async_max
-                or self._log.pressure is Pressure.STOP_STEPS
+                or self._log.pressure is _STOP_STEPS
             ):
                 self._waiting_async.append(token)
             else:
@@ -213,7 +214,7 @@ class StepRunner:
 
     def _admit(self, attempt: Attempt) -> bool:
         """Return whether an attempt may begin now; if so, the caller must begin it."""
-        if self._log.pressure is Pressure.STOP_STEPS or self._core.draining:
+        if self._log.pressure is _STOP_STEPS or self._core.draining:
             return False
         queue = self._queue_of(attempt)
         if queue is self._waiting_async:
@@ -411,7 +412,7 @@ class StepRunner:
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
             LOGGER.warning("%s", large_payload(f"the result of step '{op.name}'", len(payload)))
-        self._done(attempt, Arrival(op.position, Outcome.VALUE, payload, value, attempt.attempt))
+        self._done(attempt, Arrival(op.position, _VALUE, payload, value, attempt.attempt))
 
     def _done(self, attempt: Attempt, arrival: Arrival) -> None:
         try:

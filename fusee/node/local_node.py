@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from fusee.node.storage import Storage
     from fusee.vr.state import ReplicaState
 
+_NO_PRESSURE = Pressure.NONE
+
 
 class LocalNode(EngineLog):
     """Implements `engine.commitlog.CommitLog` over one replica."""
@@ -46,6 +48,8 @@ class LocalNode(EngineLog):
         self._decided = DecidedBatches()
         """The newest ones, for who follows the commits."""
         self._witnessed_op = state.commit_op
+        self.committed_op = state.commit_op
+        """The last batch that is committed."""
 
     # ------------------------------------------------------------ CommitLog
 
@@ -53,11 +57,6 @@ class LocalNode(EngineLog):
     def reign(self) -> Reign:
         """The reign of the view this replica leads."""
         return Reign(self.state.view)
-
-    @property
-    def committed_op(self) -> OpNumber:
-        """The last batch that is committed."""
-        return self.state.commit_op
 
     def read(self, from_op: OpNumber, bytes_max: int) -> list[Batch]:
         """Return committed batches, pulled by readers at their own pace."""
@@ -118,9 +117,10 @@ class LocalNode(EngineLog):
         assert batch is not None
         self._decided.add(batch)
         # What waits for the pressure to fall is woken too, though nothing waits to be written.
-        was_pressed = self.pressure is not Pressure.NONE
+        was_pressed = self.pressure is not _NO_PRESSURE
         if on_written(self.state, op):
-            ticket = self.tickets.commit(self.state.commit_op)
+            self.committed_op = self.state.commit_op
+            ticket = self.tickets.commit(self.committed_op)
             if was_pressed:
                 self.weigh()
             self._on_commit(ticket)

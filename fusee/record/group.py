@@ -6,8 +6,8 @@
 The records stay undecoded (`msgspec.Raw`) until somebody needs them: reopening a log
 looks at ids and marks only, so its cost does not depend on what the records hold.
 
-A run builds the head of its groups once (`group_head`) and glues records behind it: a
-turn then costs one encoding and one copy.
+A run builds the head of its groups once (`group_head`) and glues marks and records behind
+it: a turn then costs one encoding and one copy.
 """
 
 from __future__ import annotations
@@ -64,26 +64,21 @@ _decode_journal = msgspec.msgpack.Decoder(list[list[AnyRecord]]).decode
 
 encode_records = _encode
 """Return a list of records as one msgpack array."""
+ENCODED_MARKS = tuple(map(_encode, range(MARKS_MAX + 1)))
+"""By marks, the bytes between the head of a group and its records."""
 decode_records: Callable[[bytes | memoryview | msgspec.Raw], list[AnyRecord]]
 decode_records = msgspec.msgpack.Decoder(list[AnyRecord]).decode
 """Return the records of a group. Raises `msgspec.MsgspecError` on foreign bytes."""
 
 
-def group_head(workflow_id: str, ordinal: int, marks: int = 0) -> bytes:
-    """Return the bytes of a group up to its records."""
-    return _encode((workflow_id, ordinal, marks, None))[
-        :-1
-    ]  # Nil, one byte, stands for the records.
-
-
-def with_marks(head: bytes, marks: int) -> bytes:
-    """Return a head with other marks: they are its last byte."""
-    return head[:-1] + bytes((marks,))
+def group_head(workflow_id: str, ordinal: int) -> bytes:
+    """Return the bytes of a group up to its marks."""
+    return _encode((workflow_id, ordinal, None, None))[:-2]  # Nil is one byte.
 
 
 def encode_group(workflow_id: str, ordinal: int, marks: int, records: bytes) -> bytes:
     """Return a group around records that are encoded already."""
-    return group_head(workflow_id, ordinal, marks) + records
+    return group_head(workflow_id, ordinal) + _encode(marks) + records
 
 
 def encode_deletion(workflow_id: str, ordinal: int) -> bytes:

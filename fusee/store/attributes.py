@@ -63,7 +63,7 @@ def write_attributes(connection: sqlite3.Connection, changes: Sequence[Change]) 
 
 def bound_rows(runs: Sequence[RunRow]) -> Iterator[tuple[str, list[object]]]:
     """Yield the rows that runs have in the table, some at a time: as SQL, and its parameters."""
-    found = [value for row in runs for value in _values(row)]
+    found = [value for row in runs if row.search for value in _values(row)]
     for first in range(0, len(found), ROWS_AT_ONCE_MAX):
         some = found[first : first + ROWS_AT_ONCE_MAX]
         places = ", ".join(["(?, ?, ?, ?)"] * len(some))

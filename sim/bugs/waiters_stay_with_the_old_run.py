@@ -1,6 +1,6 @@
 DESCRIPTION = "Whoever waits for a run is told of its end, though another one continues it."
 MODULE = "fusee.embed.client"
-FRAGMENT = "            if found.closed_status is not Status.CONTINUED:"
+FRAGMENT = "            if found.closed_status is not _CONTINUED:"
 INSTEAD = "            if found.closed_status is not None:"
 LEVEL = "full"
 SCENARIO = "runs_continue_without_a_gap"
