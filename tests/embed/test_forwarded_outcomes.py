@@ -1,0 +1,160 @@
+"""What a deposed primary keeps of finished steps: the format level, the bounds, large values.
+
+The conditions for sending and accepting an outcome are scenarios: `finished_work_counts`,
+`partial_work_never_counts` and `forwarded_outcomes_count_once` in `sim/scenarios/`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+
+import pytest
+
+import fusee
+from fusee import Context, Engine, Retry, current_step
+from fusee.base.errors import RetriesExhausted
+from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
+from fusee.wire.calls import StepAttempt, StepOutcome
+from sim.scenarios.finished_work_counts import Jobs
+from sim.scenarios.role_group import Group, Seat
+from sim.scenarios.role_play import RolePlay
+from tests.support.aio import in_loop, until
+
+
+def outcome(position: int, payload: bytes = b"") -> StepOutcome:
+    return StepOutcome(StepAttempt("unknown", 1, position, 1, bytes(16)), False, payload)
+
+
+def test_nothing_is_sent_before_the_group_has_the_format_level(caplog):
+    async def scene(jobs: Jobs, one: Seat, two: Seat) -> None:
+        one.format_level = INITIAL_LEVEL
+        jobs.elect(two)
+        await jobs.call(2)
+        jobs.calls[0].give("first")
+        await jobs.ended(one)
+        await jobs.group.settle()
+
+        assert one.line.sent == 0
+        jobs.expect_pending()
+
+    Jobs(RolePlay()).scene(scene)
+
+    assert caplog.text.count("fusee cluster upgrade --finalize") == 1
+
+
+def test_an_outcome_is_sent_again_when_the_successor_does_not_commit_it():
+    async def scene(jobs: Jobs, one: Seat, two: Seat) -> None:
+        jobs.elect(two)
+        await jobs.call(2)
+        jobs.stop_commits()
+        jobs.calls[0].give("first")
+        await jobs.until(lambda: two.undecided)
+        two.undecided.clear()  # It dies, and takes what it has accepted with it.
+        await two.engine.close()
+        assert one.member.forwarder.queued == 1
+
+        jobs.group.primary = None
+        jobs.group.seats.remove(two)
+        jobs.elect(one)
+
+        await jobs.expect_result(one, "first")
+
+    Jobs(RolePlay()).scene(scene)
+
+
+@pytest.mark.parametrize(
+    ("count", "size_bytes", "kept"),
+    [
+        (FORWARDED_OUTCOMES_MAX + 5, 0, FORWARDED_OUTCOMES_MAX),
+        (70, MIB, FORWARDED_BYTES_MAX // MIB - 1),
+    ],
+)
+@in_loop
+async def test_the_queue_is_bounded_and_its_rest_is_delivered(count, size_bytes, kept, caplog):
+    group, payload = Group(), bytes(size_bytes)
+    async with group.joined() as one, group.joined() as two:
+        forwarder = one.member.forwarder
+
+        forwarder.deposed([outcome(n + 1, payload) for n in range(count)], [])
+
+        assert forwarder.queued == kept
+        assert caplog.text.count("the oldest are dropped") == 1
+        group.elect(two)
+        await until(lambda: not forwarder.queued)
+        assert "did not reach the primary" not in caplog.text
+        assert one.line.refused == two.line.refused == []
+
+
+@in_loop
+async def test_the_largest_values_and_a_last_failure_arrive_as_they_were():
+    calls: list[int] = []
+
+    async def large() -> str:
+        calls.append(1)
+        await ends.wait()
+        return "x" * (PAYLOAD_BYTES_MAX - 2)
+
+    @fusee.step(retry=Retry(1))
+    async def fails() -> None:
+        calls.append(1)
+        await ends.wait()
+        raise KeyError("gone")
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> list[int | str]:
+        first, second, failing = ctx.step(large), ctx.step(large), ctx.step(fails)
+        try:
+            await failing
+        except RetriesExhausted as error:
+            return [len(await first), len(await second), repr(error.last)]
+        return []
+
+    group, ends = Group(), asyncio.Event()
+    async with group.joined(flow) as one, group.joined(flow) as two:
+        group.elect(one)
+        run = await one.engine.start(flow, "a")
+        await until(lambda: len(calls) == 3)
+        group.pace = lambda: False
+        ends.set()
+        await until(lambda: not one.engine.life.runner.running)
+        ends = asyncio.Event()  # The successor's copies never end.
+        group.pace = lambda: True
+
+        group.elect(two)
+
+        assert await run.result() == [PAYLOAD_BYTES_MAX - 2] * 2 + ["KeyError('gone')"]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@in_loop
+async def test_a_function_that_returns_early_because_of_a_close_runs_again(tmp_path, is_async):
+    begun, may_end = threading.Event(), threading.Event()
+
+    def in_thread() -> str:
+        begun.set()
+        while not may_end.wait(0.001):
+            if current_step().cancelled:
+                return "partial"
+        return "whole"
+
+    async def in_task() -> str:
+        begun.set()
+        try:
+            await asyncio.sleep(0 if may_end.is_set() else 3600)
+        except asyncio.CancelledError:
+            return "partial"
+        return "whole"
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> str:
+        return await (ctx.step(in_task) if is_async else ctx.step(in_thread))
+
+    async with Engine.open(tmp_path, workflows=[flow], drain=0.2) as engine:
+        await engine.start(flow, "a")
+        await until(begun.is_set)
+    may_end.set()
+
+    async with Engine.open(tmp_path, workflows=[flow]) as engine:
+        assert await engine.get(flow, "a").result() == "whole"
