@@ -35,6 +35,14 @@ def test_a_lone_log_becomes_that_of_slot_0():
     assert len(log.again().batches) == len(batches) + 3
 
 
+def test_founding_does_not_lower_the_format_level():
+    device = filled(12).device
+    open_log(device)
+
+    with pytest.raises(DirectoryRefused, match="the group would be at level 1"):
+        found_group(device, TABLE, format_level=1)
+
+
 def test_it_cannot_be_opened_alone_any_more():
     device, _, _ = founded()
     with pytest.raises(DirectoryRefused, match="member of a group"):

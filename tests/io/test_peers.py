@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from cluster.local.ports import free_ports
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
 from fusee.io.lines import Lines
 from fusee.io.peers import Peers
@@ -312,6 +313,23 @@ async def test_a_new_table_keeps_the_connections_of_those_who_are_in_it():
         a.peers.send(1, view(5))
         await until(lambda: (0, view(5)) in b.heard)
         await until(lambda: a.peers.refused["other_incarnation"] > 0 or 0 in c.went)
+
+
+@in_loop
+async def test_a_table_ends_the_connections_of_those_who_cannot_read_its_level():
+    async with group(replica("a"), replica("b"), replica("c")) as ((a, _, _), ports):
+        await until(lambda: len(a.peers.connected) == 2)
+        rows = tuple(
+            msgspec.structs.replace(row, address=f"127.0.0.1:{ports[row.slot]}")
+            for row in members()
+        )
+        a.peers.meet(Table(2, rows, format_level=NEWEST_LEVEL), ())
+        assert a.peers.connected == {1, 2}
+
+        a.peers.meet(Table(3, rows, format_level=NEWEST_LEVEL + 1), ())
+
+        assert a.peers.connected == set()
+        await until(lambda: a.peers.refused["other_format"] > 0)
 
 
 @in_loop

@@ -1,0 +1,147 @@
+"""The format level of groups, of standalone engines, and of copies of their directories (K-4)."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from functools import partial
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from fusee import Context, Engine, workflow
+from fusee.admin.caller import ask
+from fusee.admin.founding_plan import CannotFound, plan_founding
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
+from fusee.io.founding import Founded, new_member
+from fusee.io.log_files import NewGroup
+from fusee.io.new_directory import create_directory
+from fusee.io.new_log import write_log
+from fusee.log.superblock import Member
+from fusee.node.offline import read_superblock
+from fusee.wire.operators import No, NoReason, RaiseLevel, Replaced
+from tests.node.test_copying import copy
+from tests.support.aio import in_loop, until
+from tests.support.clusters import Replicas, free_addresses, make_directory
+from tests.support.standings import GROUP, blank, heard, standing, table
+
+
+@workflow
+async def echo(ctx: Context, text: str) -> str:
+    return text
+
+
+def group_at_level_1(directory: Path, names: str) -> Replicas:
+    addresses = {name: address for name, address in free_addresses().items() if name in names}
+    members = tuple(
+        Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(names)
+    )
+    for member in members:
+        new = new_member(Founded(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
+        make_directory(directory / member.name, new)
+    return Replicas(directory, [echo], addresses)
+
+
+def engine_levels(group: Replicas) -> set[int]:
+    return {engine.life.assembly.node.format_level for engine in group.engines.values()}
+
+
+async def ask_to_raise(group: Replicas, level: int) -> object:
+    """Ask whichever replica leads."""
+    while True:
+        question = RaiseLevel(GROUP, 1, level)
+        answer = await ask(group.addresses[await group.primary()], question, timeout_s=120)
+        if not (isinstance(answer, No) and answer.reason == NoReason.NOT_LEADING):
+            return answer
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("names", ["a", "abc"])
+@in_loop
+async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, names):
+    group = group_at_level_1(tmp_path, names)
+    try:
+        await asyncio.gather(*(group.open(name) for name in names))
+        assert await group.engines["a"].run(echo, "before", "1") == "1"
+        too_new = await ask_to_raise(group, NEWEST_LEVEL + 1)
+        assert isinstance(too_new, No)
+        assert f"reads only format level {NEWEST_LEVEL}" in too_new.text
+        assert engine_levels(group) == {INITIAL_LEVEL}
+
+        while await ask_to_raise(group, NEWEST_LEVEL) != Replaced(2):
+            await asyncio.sleep(0.01)  # The third replica may not have connected yet.
+        await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
+        assert await group.engines["a"].run(echo, "after", "2") == "2"
+
+        await group.close("a")
+        await group.open("a")
+        assert await group.engines["a"].get(echo, "before").result() == "1"
+        await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
+    finally:
+        await asyncio.gather(*(group.close(name) for name in list(group.engines)))
+
+
+@pytest.mark.real
+@in_loop
+async def test_the_primary_raises_no_level_while_a_member_is_away(tmp_path):
+    group = group_at_level_1(tmp_path, "abc")
+    try:
+        await asyncio.gather(group.open("a"), group.open("b"))
+
+        answer = await ask_to_raise(group, NEWEST_LEVEL)
+
+        assert answer == No(NoReason.LEVEL_NOT_READ, "c is not connected to the primary")
+        assert engine_levels(group) == {INITIAL_LEVEL}
+    finally:
+        await asyncio.gather(*(group.close(name) for name in list(group.engines)))
+
+
+def test_a_copy_keeps_its_level_and_a_standalone_engine_takes_the_newest(tmp_path):
+    source = tmp_path / "source"
+    new = NewGroup(GROUP, bytes(16), format_level=INITIAL_LEVEL)
+    create_directory(source, partial(write_log, new=new, batches=()))
+
+    async def use() -> None:
+        async with Engine.open(source, workflows=[echo]) as engine:
+            assert engine.life.assembly.node.format_level == NEWEST_LEVEL
+
+    copy(source, tmp_path / "before")
+    asyncio.run(use())
+    copy(source, tmp_path / "after")
+
+    levels = [read_superblock(tmp_path / name).format_level for name in ("before", "after")]
+    assert levels == [INITIAL_LEVEL, NEWEST_LEVEL]
+
+
+def planned_level(*standings, log_of=None) -> int:
+    seeds = [row.address for row in table()]
+    return plan_founding(seeds, [heard(one) for one in standings], GROUP, log_of).format_level
+
+
+def test_a_new_group_takes_the_newest_level_that_all_its_replicas_read():
+    new = [blank(slot, readable_level=2) for slot in range(3)]
+
+    assert planned_level(*new) == 2
+    assert planned_level(*new[:2], blank(2)) == 1
+
+
+def test_a_founding_that_was_cut_off_goes_on_at_its_level():
+    new = blank(0, group_id=GROUP, readable_level=2)
+    reserved = [
+        replace(new, slot=row.slot, name=row.name, address=row.address, incarnation=row.incarnation)
+        for row in table()[1:]
+    ]
+
+    assert planned_level(standing(0, readable_level=2, format_level=1), *reserved) == 1
+
+
+def test_no_group_is_founded_below_the_level_of_its_first_log():
+    first = blank(0, has_log=True, group_id=GROUP, readable_level=2, format_level=2)
+
+    with pytest.raises(CannotFound, match="r1 reads only level 1: upgrade Fusee on it"):
+        planned_level(first, blank(1), blank(2), log_of="r0")
+
+
+def test_a_feature_that_needs_a_level_names_the_command():
+    assert "run `fusee cluster upgrade --finalize`" in level_needed("this feature", 2)
