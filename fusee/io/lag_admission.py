@@ -7,8 +7,7 @@ a function computes or waits, so steps start a few at a time, with a measurement
     start up to BURST steps ──> measure the lag ──┬── on time: start the next ones
                                                   └── late: start none, and measure again later
 
-A measurement takes well under a millisecond when the steps wait for I/O, so they fill the pool
-almost at once.
+A measurement takes about 5 ms when the steps wait for I/O, so 32 of them run after some 40 ms.
 """
 
 from __future__ import annotations
@@ -27,9 +26,11 @@ if TYPE_CHECKING:
 BURST = 4
 """How many more steps may start after a measurement that was on time."""
 LAG_NS_MAX = 20_000_000
-"""A longer measurement is late. About five threads that compute are enough to cause one."""
-RETRY_S = 0.05
+"""A longer measurement is late. A handful of threads that compute is enough to cause one."""
+RETRY_S = 0.02
 """The pause after a late measurement."""
+RECOVERY_MEASUREMENTS = 2
+"""So many in a row must be on time after a late one. A single one may be luck."""
 
 
 class LagAdmission:
@@ -50,7 +51,8 @@ class LagAdmission:
         self._credit = BURST
         self._vacated: Counter[str] = Counter()
         """By step name, the places left by steps that ended while others waited."""
-        self._is_late = False
+        self._owed = 0
+        """How many measurements must still be on time before another step starts."""
         self._asked_ns: int | None = None
         """When the measurement under way was asked for."""
 
@@ -64,8 +66,9 @@ class LagAdmission:
         if self._asked_ns is None:
             self._asked_ns = self._monotonic_ns()
             # Behind the steps that start in this iteration: the measurement is to feel them.
-            self._loop.call_later(RETRY_S if self._is_late else 0, self._measure, self._measured)
-        if self._is_late or self._monotonic_ns() - self._asked_ns > LAG_NS_MAX:
+            pause_s = RETRY_S if self._owed == RECOVERY_MEASUREMENTS else 0
+            self._loop.call_later(pause_s, self._measure, self._measured)
+        if self._owed or self._monotonic_ns() - self._asked_ns > LAG_NS_MAX:
             return False
         if self._vacated[name]:
             self._vacated[name] -= 1
@@ -87,8 +90,10 @@ class LagAdmission:
 
     def _measured(self, lag_ns: int) -> None:
         self._asked_ns = None
-        self._is_late = lag_ns > LAG_NS_MAX
         self._credit = BURST
-        if self._is_late:
+        if lag_ns > LAG_NS_MAX:
+            self._owed = RECOVERY_MEASUREMENTS
             self._vacated.clear()
+        elif self._owed:
+            self._owed -= 1
         self._on_room()

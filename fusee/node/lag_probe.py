@@ -12,13 +12,15 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.io.wakeup import Wake
 
-ITERATIONS = 8
-"""The node's loop gives up the interpreter lock in every iteration, as it does several times for
-each message. One wait for the lock is a matter of luck; the sum of eight is a usable measure."""
+SLEEPS = 4
+"""One wait for the interpreter lock is a matter of luck; the sum of several is a usable measure."""
+SLEEP_NS = 1_000_000
+"""The loop must really sleep. After an empty iteration it takes the lock back before any other
+thread has woken, and would be on time beside any number of them."""
 
 
 class LagProbe:
-    """Times a few empty iterations of the node's loop. It costs nothing while nobody asks."""
+    """Times a few short sleeps of the node's loop. It costs nothing while nobody asks."""
 
     def __init__(
         self, node_loop: asyncio.AbstractEventLoop, wake_node: Wake, wake_engine: Wake, clock: Clock
@@ -29,11 +31,12 @@ class LagProbe:
         self._clock = clock
 
     def measure(self, on_lag: Callable[[int], None]) -> None:
-        """Call `on_lag` on the engine's thread with the nanoseconds that the node's thread took."""
-        self._wake_node(partial(self._iterate, ITERATIONS, self._clock.monotonic_ns(), on_lag))
+        """Call `on_lag` on the engine's thread with the nanoseconds that the node overslept."""
+        due_ns = self._clock.monotonic_ns() + SLEEPS * SLEEP_NS
+        self._wake_node(partial(self._sleep, SLEEPS, due_ns, on_lag))
 
-    def _iterate(self, left: int, asked_ns: int, on_lag: Callable[[int], None]) -> None:
-        if left > 1:
-            self._node_loop.call_soon(self._iterate, left - 1, asked_ns, on_lag)
+    def _sleep(self, left: int, due_ns: int, on_lag: Callable[[int], None]) -> None:
+        if left:
+            self._node_loop.call_later(SLEEP_NS / 1e9, self._sleep, left - 1, due_ns, on_lag)
         else:
-            self._wake_engine(partial(on_lag, self._clock.monotonic_ns() - asked_ns))
+            self._wake_engine(partial(on_lag, max(0, self._clock.monotonic_ns() - due_ns)))

@@ -49,6 +49,8 @@ async def test_each_measurement_that_is_on_time_admits_one_burst():
     await node.answer(LATE_NS)
     assert node.admitted() == 0
     await node.answer(0)
+    assert node.admitted() == 0, "one good measurement after a late one may be luck"
+    await node.answer(0)
     assert node.admitted() == BURST
 
 
