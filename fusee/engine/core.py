@@ -11,7 +11,7 @@ It drives nothing by itself: the owner calls `turns.run_turns`, `firing.fire_tim
 from __future__ import annotations
 
 from collections import deque
-from functools import partial
+from types import MethodType
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import CodeError, NonDeterminism, PayloadError, RunHeld
@@ -117,7 +117,7 @@ class Core:
         self.ready: deque[Run] = deque()
         self.starting: deque[tuple[Run, PendingOp]] = deque()
         """Steps of these turns that need not wait for the flush: read-only, or durable before."""
-        self.start = partial(start, self)
+        self.start: Callable[[tuple[Run, PendingOp]], None] = MethodType(start, self)
         """Runs the function of a (run, operation) whose gate has opened."""
         self.draining = False
         """No turn runs and no function starts: the engine closes, or another replica leads."""

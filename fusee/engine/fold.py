@@ -23,8 +23,9 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
+from fusee.base.limits import KIB
 from fusee.engine.attributes import described
-from fusee.log.batch import DATA, joined_sections
+from fusee.log.batch import joined_sections
 from fusee.record.attributes import attributes_text
 from fusee.record.group import (
     CLOSES,
@@ -39,7 +40,7 @@ from fusee.record.group import (
 from fusee.record.kinds import Closed, Continues, Parked, Started
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from fusee.log.batch import Batch
     from fusee.record.group import Group
@@ -49,6 +50,8 @@ DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
 
 RunKey = tuple[str, int]
 """Workflow ID and ordinal."""
+_Start = tuple[int, int, RunKey, int, Started, bool]
+"""A run that begins: op, time, key, shard, first record, and whether it continues another."""
 
 
 class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -134,6 +137,8 @@ T = TypeVar("T")
 PACED_ROWS = 32
 GROUPS_AT_ONCE = 200
 """So many rows, and so many groups, are some 300 µs of work."""
+DECODED_BYTES = 16 * KIB
+"""Small batches are decoded together, up to about as much work."""
 
 
 def no_pause() -> None:
@@ -170,17 +175,32 @@ class Fold:
         self.deleted: list[tuple[RunRow, int]] = []
         """After `finish`: runs that are to be deleted, with digests that `state` still counts."""
 
-    def add(self, batch: Batch) -> None:
-        """Take in the next committed batch. Raises `RunStoreDamaged` if it is another one."""
-        state = self.state
-        if batch.op != state.applied_op + 1 or batch.prev != state.applied_hash:
-            raise RunStoreDamaged(f"batch {batch.op} does not follow batch {state.applied_op}")
-        began: list[tuple[int, RunKey, int, Started, bool]] = []
-        if batch.kind == DATA:
-            groups = self._groups
-            group_count = 0
-            shards, joined = joined_sections(batch)
-            for shard, section in zip(shards, decode_sections(len(shards), joined), strict=True):
+    def add(self, batches: Iterable[Batch]) -> None:
+        """Take in the next committed batches. Raises `RunStoreDamaged` if they are others."""
+        piece: list[Batch] = []
+        size_bytes = 0
+        for batch in batches:
+            piece.append(batch)
+            size_bytes += len(batch.data)
+            if size_bytes >= DECODED_BYTES:
+                self._add_piece(piece)
+                self._pause()
+                piece, size_bytes = [], 0
+        if piece:
+            self._add_piece(piece)
+
+    def _add_piece(self, batches: Sequence[Batch]) -> None:
+        """Sort the groups of some batches, which are decoded together, by run."""
+        op, previous = self.state.applied_op, self.state.applied_hash
+        shards, joined = joined_sections(batches)
+        sections = iter(decode_sections(sum(map(len, shards)), joined))
+        groups, group_count = self._groups, 0
+        began: list[_Start] = []
+        for batch, shards_of_batch in zip(batches, shards, strict=True):
+            if batch.op != op + 1 or batch.prev != previous:
+                raise RunStoreDamaged(f"batch {batch.op} does not follow batch {op}")
+            op, previous = batch.op, batch.hash
+            for shard, section in zip(shards_of_batch, sections, strict=False):
                 group_count += len(section)
                 if group_count > GROUPS_AT_ONCE:
                     group_count = 0
@@ -190,24 +210,25 @@ class Fold:
                     groups[key].append(group)
                     if group.marks & STARTS:
                         started, continues = _beginning(group)
-                        began.append((started.at_us, key, shard, started, continues))
-        # Across sections, so that numbers say in which order runs began.
-        began.sort(key=itemgetter(0, 1))
-        last_us = state.last_started_us
-        for number, (at_us, key, shard, started, continues) in enumerate(
-            began, state.last_number + 1
-        ):
+                        began.append((op, started.at_us, key, shard, started, continues))
+        self._number(began)
+        last = batches[-1]
+        self.state = msgspec.structs.replace(
+            self.state, epoch=last.epoch, applied_op=op, applied_hash=previous, ts_us=last.ts_us
+        )
+
+    def _number(self, began: list[_Start]) -> None:
+        """Make the rows of runs that have begun."""
+        # By batch and across its sections, so that numbers say in which order runs began.
+        began.sort(key=itemgetter(0, 1, 2))
+        number, last_us = self.state.last_number, self.state.last_started_us
+        for _, at_us, key, shard, started, continues in began:
+            number += 1
             # A start that waited for the disk may tell of an earlier moment (FR-1).
             last_us = max(last_us, at_us)
             self._new[key] = _new_row(number, key, shard, last_us, started, continues)
         self.state = msgspec.structs.replace(
-            state,
-            epoch=batch.epoch,
-            applied_op=batch.op,
-            applied_hash=batch.hash,
-            ts_us=batch.ts_us,
-            last_number=state.last_number + len(began),
-            last_started_us=last_us,
+            self.state, last_number=number, last_started_us=last_us
         )
 
     def needs(self) -> list[RunKey]:

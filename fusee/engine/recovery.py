@@ -55,7 +55,7 @@ class Recovery:
         before, self.op = self.op, batch.op
         if batch.kind != DATA:
             return  # The protocol's own.
-        shards, joined = joined_sections(batch)
+        (shards,), joined = joined_sections((batch,))
         try:
             self.apply_groups(chain.from_iterable(decode_sections(len(shards), joined)))
         except msgspec.ValidationError as error:

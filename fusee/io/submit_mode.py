@@ -64,7 +64,6 @@ class SubmitMode:
         if self._fast_in_a_row >= FAST_WRITES_PROVE:
             self._is_always_thread = False
 
-    def on_inline_write(self, took_ns: int, now_ns: int) -> None:
-        """Learn how long an inline write took that ended now."""
-        if took_ns > WRITE_NS_INLINE_MAX:
-            self._thread_until_ns = now_ns + THREAD_NS
+    def on_slow_inline_write(self, now_ns: int) -> None:
+        """Learn that an inline write, which ended now, took more than `WRITE_NS_INLINE_MAX`."""
+        self._thread_until_ns = now_ns + THREAD_NS

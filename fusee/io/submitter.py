@@ -31,7 +31,7 @@ from queue import SimpleQueue
 from threading import Lock, Thread
 from typing import TYPE_CHECKING
 
-from fusee.io.submit_mode import SubmitMode
+from fusee.io.submit_mode import WRITE_NS_INLINE_MAX, SubmitMode
 from fusee.io.wakeup import Wake, Wakeup
 
 if TYPE_CHECKING:
@@ -109,7 +109,8 @@ class Submitter:
                 raise
             return
         now_ns = self._clock_ns()
-        self.mode.on_inline_write(now_ns - start_ns, now_ns)
+        if now_ns - start_ns > WRITE_NS_INLINE_MAX:
+            self.mode.on_slow_inline_write(now_ns)
         on_done(None)
 
     def yield_gil(self) -> None:

@@ -27,7 +27,7 @@ from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import FRAME_BYTES_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
 BATCH_FORMAT = 1
 SECTIONS_MAX = 4096
@@ -263,9 +263,16 @@ def sections(batch: Batch) -> list[tuple[int, memoryview]]:
     return found
 
 
-def joined_sections(batch: Batch) -> tuple[tuple[int, ...], memoryview]:
-    """Return the shards of a batch, ascending, and their sections, one behind the other."""
-    data = memoryview(batch.data)
-    section_count = _HEADER.unpack_from(data)[13]
-    table = unpack_from(f"<{2 * section_count}I", data, HEADER_SIZE)
-    return table[::2], data[HEADER_SIZE + section_count * _TABLE_ROW_SIZE :]
+def joined_sections(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], bytes]:
+    """Return the shards of each batch, ascending, and all their sections one behind the other.
+
+    A batch that is not of kind DATA counts as empty.
+    """
+    shards: list[tuple[int, ...]] = []
+    contents: list[memoryview] = []
+    for batch in batches:
+        count = _HEADER.unpack_from(batch.data)[13] if batch.kind == DATA else 0
+        shards.append(unpack_from(f"<{2 * count}I", batch.data, HEADER_SIZE)[::2])
+        if count:
+            contents.append(memoryview(batch.data)[HEADER_SIZE + count * _TABLE_ROW_SIZE :])
+    return shards, b"".join(contents)

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import sqlite3
 from contextlib import suppress
-from itertools import islice
+from itertools import groupby, islice
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -100,9 +101,12 @@ class Database:
         """Write what batches do to the rows, and return the state behind the last."""
         self.changed_rows = 0
         fold = Fold(self.state, self.pause)
-        for batch in batches:
-            fold.add(batch)
-            if batch.kind == BatchKind.CHECKPOINT_MARK:
+        for kind, alike in groupby(batches, attrgetter("kind")):
+            if kind != BatchKind.CHECKPOINT_MARK:
+                fold.add(alike)
+                continue
+            for mark in alike:
+                fold.add((mark,))
                 fold = Fold(self._delete_old(self._write(fold)), self.pause)
         return self._write(fold)
 

@@ -1,14 +1,12 @@
 DESCRIPTION = "A mark deletes by the time of the batch before it (RS-9)."
 MODULE = "fusee.store.database"
 FRAGMENT = """\
-            fold.add(batch)
-            if batch.kind == BatchKind.CHECKPOINT_MARK:
+                fold.add((mark,))
                 fold = Fold(self._delete_old(self._write(fold)), self.pause)
 """
 INSTEAD = """\
-            if batch.kind == BatchKind.CHECKPOINT_MARK:
                 fold = Fold(self._delete_old(self._write(fold)), self.pause)
-            fold.add(batch)
+                fold.add((mark,))
 """
 LEVEL = "cluster"
 SCENARIO = "old_runs_go_on_every_replica"

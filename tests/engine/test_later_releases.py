@@ -45,7 +45,7 @@ def test_a_mark_of_the_log_may_say_what_only_later_releases_read() -> None:
     recovery, fold = Recovery(SHARD_COUNT, Dues()), Fold(StoreState(GROUP_ID))
 
     recovery.apply(mark)
-    fold.add(mark)
+    fold.add([mark])
 
     assert recovery.op == fold.state.applied_op == 1
 

@@ -8,7 +8,6 @@ from fusee.io.submit_mode import (
     FAST_WRITES_PROVE,
     FLUSH_NS_INLINE_MAX,
     THREAD_NS,
-    WRITE_NS_INLINE_MAX,
     WRITE_NS_RECOVERED_MAX,
     SubmitMode,
 )
@@ -24,15 +23,9 @@ def test_a_slow_disk_gets_the_thread_from_the_start(flush_ns, uses_thread):
     assert SubmitMode(flush_ns).uses_thread(START_NS) is uses_thread
 
 
-def test_a_write_up_to_two_ms_stays_inline():
+def test_a_slow_inline_write_moves_the_next_second_to_the_thread():
     mode = SubmitMode(85_000)
-    mode.on_inline_write(WRITE_NS_INLINE_MAX, START_NS)
-    assert not mode.uses_thread(START_NS)
-
-
-def test_a_longer_one_moves_the_next_second_to_the_thread():
-    mode = SubmitMode(85_000)
-    mode.on_inline_write(WRITE_NS_INLINE_MAX + 1, START_NS)
+    mode.on_slow_inline_write(START_NS)
     assert mode.uses_thread(START_NS)
     assert mode.uses_thread(START_NS + THREAD_NS - 1)
     assert not mode.uses_thread(START_NS + THREAD_NS)
@@ -41,7 +34,7 @@ def test_a_longer_one_moves_the_next_second_to_the_thread():
 
 def test_a_lone_outlier_costs_one_write_of_the_thread():
     mode = SubmitMode(85_000)
-    mode.on_inline_write(WRITE_NS_INLINE_MAX + 1, START_NS)
+    mode.on_slow_inline_write(START_NS)
     assert mode.uses_thread(START_NS + 1)
     mode.on_thread_write(WRITE_NS_RECOVERED_MAX + 1)
     assert mode.uses_thread(START_NS + 2)
@@ -58,13 +51,13 @@ def test_a_disk_that_stays_slow_is_tried_inline_once_a_second():
         else:
             inline += 1
             now_ns += 5_000_000
-            mode.on_inline_write(5_000_000, now_ns)
+            mode.on_slow_inline_write(now_ns)
     assert inline == 10
 
 
 def test_a_slow_disk_never_goes_inline():
     mode = SubmitMode(1_000_000)
-    mode.on_inline_write(1, START_NS)
+    mode.on_slow_inline_write(START_NS)
     assert mode.uses_thread(START_NS + 100 * THREAD_NS)
 
 

@@ -12,6 +12,7 @@ import pytest
 from fusee.io.clock import SystemClock
 from fusee.io.file_device import FileDevice
 from fusee.io.methods import candidate_methods
+from fusee.io.submit_mode import WRITE_NS_INLINE_MAX
 from fusee.io.submitter import Submitter
 from fusee.io.wakeup import wake_loop
 from tests.support.threads import NewThreads
@@ -155,7 +156,10 @@ def test_a_fast_disk_that_stalls_is_given_to_the_thread_until_it_has_recovered(o
 
     here = threading.get_ident()
     assert writer_of_one_write() == here
-    clock.step_ns = 2_500_000
+    clock.step_ns = WRITE_NS_INLINE_MAX
+    assert writer_of_one_write() == here
+    assert writer_of_one_write() == here
+    clock.step_ns = WRITE_NS_INLINE_MAX + 1
     assert writer_of_one_write() == here
     assert writer_of_one_write() != here
     assert writer_of_one_write() != here
