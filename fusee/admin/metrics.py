@@ -233,7 +233,7 @@ _GROUP = (
     ),
     Metric(
         "fusee_node_loop_lag_seconds",
-        "How late the thread of its node wakes at most, but for one time in a thousand.",
+        "How late the thread of its node wakes at most, but for a dozen times a minute.",
         _number(lambda it: _seconds(it.loop_lag_ms)),
     ),
 )

@@ -105,7 +105,7 @@ class NodeStatus(msgspec.Struct, frozen=True):
     quorum_ms: float
     """A primary that hears no quorum for so long stops acting."""
     loop_lag_ms: float
-    """How late the node's thread wakes at most, but for one time in a thousand."""
+    """How late the node's thread wakes at most, but for a dozen times a minute."""
     peers: tuple[PeerStatus, ...]
     stopped: str = ""
     """Why it has stopped for good."""

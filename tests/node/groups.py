@@ -15,6 +15,7 @@ from fusee.base.ids import ShardId
 from fusee.engine.commitlog import Leading
 from fusee.node.news import News
 from fusee.node.seat import Seat
+from fusee.vr.state import Timing
 from sim.protocol.disk import MemberDisk
 from sim.protocol.short_path import CheckedNode
 from tests.support.member_disks import DiskStorage
@@ -79,7 +80,7 @@ class Desk:
         times = group.times
         later = None if is_instant else lambda end: times.later(DISK_NS, end)
         self.storage = NotedStorage(self.sent, later, disk)
-        state = self.storage.state(slot, group.size)
+        state = self.storage.state(slot, group.size, group.timing)
         self._alarm_ns = FOREVER_NS
         self.alarms = 0
         """How often the alarm has rung."""
@@ -134,7 +135,10 @@ class Desk:
 class Group:
     """`cut` holds pairs of members between which nothing passes."""
 
-    def __init__(self, size: int = 3, *, is_instant: bool = False) -> None:
+    def __init__(
+        self, size: int = 3, *, is_instant: bool = False, timing: Timing | None = None
+    ) -> None:
+        self.timing = timing
         self.size = size
         self.times = Times()
         self.cut: set[tuple[int, int]] = set()
