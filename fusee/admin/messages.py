@@ -11,11 +11,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.api.requests import ClientRequest
 from fusee.engine.deleting import Deleted
 from fusee.engine.listing import RunCount, Wanted
 from fusee.engine.tree import RunTree
 from fusee.engine.views import JournalEntry, RunInfo, RunRow
 from fusee.wire.body import Body, body_decoder
+from fusee.wire.calls import Answered as CallAnswer
 from fusee.wire.calls import Ordinal
 
 if TYPE_CHECKING:
@@ -85,7 +87,15 @@ class AskTree(Message, frozen=True, tag="tree"):
     ordinal: Ordinal | None = None
 
 
-Request = AskInfo | AskRuns | AskCount | AskRun | SendSignal | AskQuery | DeleteRun | AskTree
+class SendCall(Message, frozen=True, tag="call"):
+    """Any request of `fusee.api`. A new call travels in this and needs no message of its own."""
+
+    request: ClientRequest
+
+
+Request = (
+    AskInfo | AskRuns | AskCount | AskRun | SendSignal | AskQuery | DeleteRun | AskTree | SendCall
+)
 
 # ---------------------------------------------------------------- answers
 
@@ -145,6 +155,12 @@ class Grown(Message, frozen=True, tag="tree"):
     tree: RunTree
 
 
+class CallAnswered(Message, frozen=True, tag="call"):
+    """The result of a `SendCall`; the request's `result_of` reads it."""
+
+    answer: CallAnswer
+
+
 class RefusalKind(StrEnum):
     """Why there is no other answer. The values are on the wire: never rename one."""
 
@@ -180,7 +196,18 @@ class Refused(Message, frozen=True, tag="refused"):
     text: str
 
 
-Answer = OwnerInfo | Runs | Counted | Shown | Signalled | Answered | RunDeleted | Grown | Refused
+Answer = (
+    OwnerInfo
+    | Runs
+    | Counted
+    | Shown
+    | Signalled
+    | Answered
+    | RunDeleted
+    | Grown
+    | CallAnswered
+    | Refused
+)
 
 _encode = msgspec.msgpack.Encoder().encode
 

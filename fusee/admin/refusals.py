@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from fusee.admin.messages import RefusalKind, Refused
 from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
     Backlogged,
     BadQuery,
     DecodeError,
@@ -14,12 +16,14 @@ from fusee.base.errors import (
     OutcomeUnknown,
     Overloaded,
     PayloadError,
+    PayloadMismatch,
     ReadOnlyViolation,
     RunHeld,
     RunNotFound,
     StillRunning,
     StorageFull,
     UnknownHandler,
+    UnknownWorkflow,
     WorkflowFinished,
 )
 from fusee.record.recorded import text_of
@@ -28,6 +32,10 @@ from fusee.record.recorded import text_of
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (RunNotFound, RefusalKind.NOT_FOUND),
     (WorkflowFinished, RefusalKind.FINISHED),
+    (UnknownWorkflow, RefusalKind.NOT_FOUND),
+    (AlreadyRunning, RefusalKind.STILL_RUNNING),
+    (AlreadyFinished, RefusalKind.FINISHED),
+    (PayloadMismatch, RefusalKind.INVALID),
     (StillRunning, RefusalKind.STILL_RUNNING),
     (Backlogged, RefusalKind.BACKLOGGED),
     (Overloaded, RefusalKind.OVERLOADED),

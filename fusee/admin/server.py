@@ -16,35 +16,19 @@ import socket
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.admin.address import SOCKET_FILE, bind_owner, unbind_owner
+from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import (
     Answer,
-    Answered,
-    AskCount,
-    AskInfo,
-    AskQuery,
-    AskRun,
-    AskRuns,
-    AskTree,
-    Counted,
-    DeleteRun,
-    Grown,
     OwnerInfo,
     RefusalKind,
     Refused,
     Request,
-    RunDeleted,
-    Runs,
-    SendSignal,
-    Shown,
-    Signalled,
     decode_request,
-    encode_message,
 )
-from fusee.admin.refusals import refusal_of
-from fusee.base.errors import FuseeError
-from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX, ADMIN_CONNECTIONS_MAX
-from fusee.base.names import check_id, check_name
+from fusee.base.limits import ADMIN_CONNECTIONS_MAX
 from fusee.io import fork
 from fusee.io.refusals import Refusals
 from fusee.sdk.logs import logger
@@ -53,7 +37,7 @@ from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, enco
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from fusee.admin.target import AdminTarget
+    from fusee.admin.handler import AdminTarget
 
 LOGGER = logger("fusee.admin")
 IDLE_S = 30.0
@@ -213,65 +197,17 @@ class AdminServer:
         return decode_request(frame.body)
 
     async def _send(self, connection: socket.socket, answer: Answer) -> None:
-        body = encode_message(answer)
-        if len(body) > ADMIN_ANSWER_BYTES_MAX:
-            text = f"the answer has {len(body)} bytes; ask for less (runs list --limit)"
-            body = encode_message(Refused(RefusalKind.TOO_LARGE, text))
-        for frame in encode_parts(body):
+        for frame in encode_parts(encode_answer(answer)):
             async with asyncio.timeout(self._idle_s):
                 await self._loop.sock_sendall(connection, frame)
 
     # ------------------------------------------------------------ requests
 
     async def _answer(self, request: Request) -> Answer:
-        try:
-            self._target.check_usable()
-        except FuseeError as error:
-            return Refused(RefusalKind.CLOSING, f"process {os.getpid()}: {error}")
-        try:
-            return await self._ask(request)
-        except Exception as error:  # Whatever it is, it is an answer; the engine goes on.
-            refused = refusal_of(error)
-            if refused.kind == RefusalKind.INTERNAL:
-                LOGGER.exception("%s: a request failed", SOCKET_FILE)
-            return refused
-
-    async def _ask(self, request: Request) -> Answer:
-        target = self._target
-        match request:
-            case AskInfo():
-                return self._with_refused(target.info())
-            case AskRuns(wanted):
-                found = await target.runs(wanted)
-                return Runs(found.rows, found.cursor)
-            case AskCount(query):
-                return Counted(await target.count(query))
-            case AskRun(workflow_id, ordinal):
-                return Shown(*await target.show(check_id(workflow_id), ordinal))
-            case SendSignal(workflow_id, name, payload, signal_id, ordinal):
-                check_id(workflow_id)
-                check_id(signal_id, what="signal's ID")
-                check_name(name, what="signal's name")
-                return Signalled(
-                    await target.signal(workflow_id, ordinal, name, payload, signal_id)
-                )
-            case AskQuery(workflow_id, name, payload, ordinal):
-                check_id(workflow_id)
-                return Answered(await target.query(workflow_id, ordinal, name, payload))
-            case DeleteRun(workflow_id, ordinal):
-                return RunDeleted(await target.delete(check_id(workflow_id), ordinal))
-            case AskTree(workflow_id, ordinal):
-                return Grown(await target.tree(check_id(workflow_id), ordinal))
-
-    def _with_refused(self, info: OwnerInfo) -> OwnerInfo:
-        return OwnerInfo(
-            info.pid,
-            info.version,
-            info.workflows,
-            info.open_runs,
-            info.held_runs,
-            dict(self.refused),
-        )
+        answer = await answer_request(self._target, request)
+        if isinstance(answer, OwnerInfo):
+            return replace(answer, refused=dict(self.refused))
+        return answer
 
 
 def _close_in_child() -> None:

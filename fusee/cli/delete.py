@@ -12,13 +12,13 @@ from fusee.cli.bulk import Bulk, bulk_options, each, for_each
 from fusee.cli.files import delete_files
 from fusee.cli.finding import parsed
 from fusee.cli.naming import ask_of_run
-from fusee.cli.options import RUN_ID, dir_option, output_option, run_option, timeout_option
+from fusee.cli.options import RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
-from fusee.cli.target import Target
+from fusee.cli.target import Target, target_options
 from fusee.search.expressions import Compare, Field, Not, narrowed, text_of
 
 if TYPE_CHECKING:
-    from pathlib import Path
+    pass
 
 _ADVICE = "the run may or may not be gone. Delete it again as ID/N: if it is, the command says so"
 
@@ -27,8 +27,7 @@ _ADVICE = "the run may or may not be gone. Delete it again as ID/N: if it is, th
 @click.argument("names", metavar="[ID]...", type=RUN_ID, nargs=-1)
 @bulk_options("ended")
 @run_option
-@dir_option
-@timeout_option
+@target_options
 @output_option
 @click.pass_context
 def delete(
@@ -38,8 +37,7 @@ def delete(
     pause_s: float,
     is_agreed: bool,
     ordinal: int | None,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """Delete runs that have ended (ID or ID/N), with all that is known of them, for good.
@@ -50,7 +48,6 @@ def delete(
         ctx.fail("expected IDs, or --query")
     if ordinal is not None and len(names) != 1:
         ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
-    target = Target(directory, timeout_s)
     if query is not None:
         _delete_all(target, Bulk(_of_ended(query), pause_s, is_agreed), output)
         return

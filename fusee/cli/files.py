@@ -19,6 +19,7 @@ from fusee.admin.messages import (
     Shown,
     Signalled,
 )
+from fusee.api.requests import Delete, Request, Signal
 from fusee.embed.assembly import assemble_directory
 from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
@@ -30,9 +31,6 @@ from fusee.node.offline_runs import OfflineDirectory, OfflineRuns
 from fusee.store.finder import Finder
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable
-
-    from fusee.embed.handle import RunClient
     from fusee.engine.run import Finished, Run
     from fusee.engine.table import RunTable
 
@@ -114,21 +112,21 @@ def _grown(table: RunTable, root: Run | Finished) -> Grown:
 
 def signal_files(directory: Path, request: SendSignal) -> Signalled:
     """Open the directory without any code, append a signal, close it."""
-    call = request.id, request.ordinal, request.name, request.payload, request.signal_id
-    return Signalled(_opened(directory, lambda client: client.signal(*call)))
+    signal = Signal(request.id, request.ordinal, request.name, request.payload, request.signal_id)
+    return Signalled(_opened(directory, signal))
 
 
 def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
     """Open the directory without any code, delete a run, close it."""
-    return RunDeleted(_opened(directory, lambda client: client.delete(request.id, request.ordinal)))
+    return RunDeleted(_opened(directory, Delete(request.id, request.ordinal)))
 
 
-def _opened(directory: Path, call: Callable[[RunClient], Awaitable[A]]) -> A:
+def _opened(directory: Path, request: Request[A]) -> A:
     # Without a socket: who asks this short-lived owner for more than it knows would be misled.
     engine = Engine(functools.partial(assemble_directory, directory), Registry(()), has_admin=False)
 
     async def carry() -> A:
         async with engine:
-            return await call(engine.life.client)
+            return await engine.life.client.call(request)
 
     return asyncio.run(carry())

@@ -17,9 +17,7 @@ from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.cli.files import Files
 from fusee.cli.options import (
     TEXT,
-    dir_option,
     output_option,
-    timeout_option,
 )
 from fusee.cli.output import (
     JSON,
@@ -31,7 +29,7 @@ from fusee.cli.output import (
     print_tsv,
 )
 from fusee.cli.output import timestamp as shown_time
-from fusee.cli.target import Target
+from fusee.cli.target import Target, target_options
 from fusee.engine.listing import Wanted
 from fusee.engine.views import RunRow, RunStatus
 from fusee.search.expressions import (
@@ -124,8 +122,7 @@ def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
 @click.option(
     "--cursor", type=TEXT, metavar="CURSOR", help="Go on where a list with --limit has ended."
 )
-@dir_option
-@timeout_option
+@target_options
 @output_option
 def list_(
     query: str,
@@ -133,12 +130,11 @@ def list_(
     workflow: str | None,
     limit: int | None,
     cursor: str | None,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """List runs, newest start first. `--status held` are running ones that cannot move."""
-    listing = Listing(Target(directory, timeout_s), combined(query, status, workflow))
+    listing = Listing(target, combined(query, status, workflow))
     rows = list(listing.rows(limit, cursor))
     if output == JSON:
         source = "owner" if listing.is_live else "files"
@@ -148,21 +144,20 @@ def list_(
         cells = [_cells(row, output, listing.is_live) for row in rows]
         (print_tsv if output == TSV else print_table)(HEADER, cells)
     if not listing.is_live:
-        print_files_notes(directory, listing.reports)
+        print_files_notes(target.directory, listing.reports)
     if listing.cursor is not None:
         print_note(f"there are more: --cursor {listing.cursor}")
 
 
 @click.command("count")
 @query_option
-@dir_option
-@timeout_option
+@target_options
 @output_option
-def count(query: str, directory: Path, timeout_s: float, output: str) -> None:
+def count(query: str, target: Target, output: str) -> None:
     """Count runs; `--query "GROUP BY status"` says how many of each."""
     group = parsed(query).group
-    files = Files(directory)
-    found = Target(directory, timeout_s).ask(AskCount(query), Counted, lambda: files.count(query))
+    files = Files(target.directory)
+    found = target.ask(AskCount(query), Counted, lambda: files.count(query))
     counted = found.count if isinstance(found, Counted) else found
     name = group.name if group else "runs"
     groups = sorted(counted.groups.items(), key=lambda item: (-item[1], item[0] or ""))
@@ -178,7 +173,7 @@ def count(query: str, directory: Path, timeout_s: float, output: str) -> None:
         else:
             print_table((name.upper(), "RUNS"), cells, numbers=("RUNS",))
     if not isinstance(found, Counted):
-        print_files_notes(directory, files.reports)
+        print_files_notes(target.directory, files.reports)
 
 
 # ---------------------------------------------------------------- queries

@@ -160,6 +160,43 @@ def seeded_options(command: F) -> F:
     return cast("F", _seed_options(run))
 
 
+def optional_group_options(command: F) -> F:
+    """The same for a command that may use `directory` instead: `group` is None if it is to."""
+
+    @functools.wraps(command)
+    def run(
+        *args: Any,
+        seeds: tuple[str, ...],
+        tls_cert: Path | None,
+        tls_key: Path | None,
+        tls_ca: Path | None,
+        **kwargs: Any,
+    ) -> Any:
+        seeds = _seeds_instead_of(kwargs["directory"], seeds)
+        group = GroupTarget(seeds, _tls_of(tls_cert, tls_key, tls_ca)) if seeds else None
+        return command(*args, group=group, **kwargs)
+
+    return _with_seed_flags(cast("F", run))
+
+
+def _seeds_instead_of(directory: Path, seeds: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the replicas to ask, or none if the directory is meant."""
+    if _is_said("seeds"):
+        return seeds
+    source = click.get_current_context().get_parameter_source("directory")
+    if source is not click.core.ParameterSource.DEFAULT:
+        return ()
+    if (cluster := config_defaults().cluster) is not None:
+        return seeds or _addresses_of(cluster)
+    return () if directory.exists() else seeds
+
+
+def _with_seed_flags(command: F) -> F:
+    for option in (_tls_ca, _tls_key, _tls_cert, _seed):
+        command = option(command)
+    return command
+
+
 def _seed_options(command: F) -> F:
     @functools.wraps(command)
     def run(
@@ -173,9 +210,7 @@ def _seed_options(command: F) -> F:
         target = GroupTarget(seeds, _tls_of(tls_cert, tls_key, tls_ca))
         return command(*args, target=target, **kwargs)
 
-    for option in (_tls_ca, _tls_key, _tls_cert, _seed):
-        run = option(run)
-    return cast("F", run)
+    return _with_seed_flags(cast("F", run))
 
 
 def parse_addresses(
@@ -183,7 +218,7 @@ def parse_addresses(
 ) -> tuple[str, ...]:
     """Return addresses that were repeated, or separated by commas, each once."""
     seeds: list[str] = []
-    for text in (part for value in values for part in value.split(",") if part):
+    for text in (part for value in values for part in map(str.strip, value.split(",")) if part):
         try:
             seeds.append(join_address(*split_address(text)))
         except ValueError as error:

@@ -1,10 +1,8 @@
-"""`fusee runs`: the runs of one directory, asked from its owner or read from its files."""
+"""`fusee runs`: the runs of a directory or of a group."""
 
 from __future__ import annotations
 
-import sys
 import uuid
-from pathlib import Path
 from typing import Any
 
 import click
@@ -18,7 +16,6 @@ from fusee.admin.messages import (
     Shown,
     Signalled,
 )
-from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.cli.bulk import Bulk, bulk_options, for_each
 from fusee.cli.delete import delete
 from fusee.cli.exits import CommandFailed, ExitCode
@@ -29,26 +26,25 @@ from fusee.cli.options import (
     NAME,
     RUN_ID,
     SIGNAL_ID,
-    dir_option,
     output_option,
     run_argument,
     run_option,
-    timeout_option,
 )
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv
+from fusee.cli.runs_start import start
 from fusee.cli.show import JOURNAL_HEADER, journal_cells, print_run
-from fusee.cli.target import Target
+from fusee.cli.target import Target, target_options
 from fusee.cli.tree import tree
+from fusee.cli.values import payload_of
 from fusee.cli.watch import watch
-from fusee.record.payload import codec_for
 
 
 @click.group()
 def runs() -> None:
-    """Look at runs, send them messages, delete them."""
+    """Start runs, look at them, send them messages, delete them."""
 
 
-for command in (list_, count, watch, tree, delete):
+for command in (start, list_, count, watch, tree, delete):
     runs.add_command(command)
 
 
@@ -56,25 +52,22 @@ for command in (list_, count, watch, tree, delete):
 @run_argument
 @run_option
 @click.option("--journal", "with_journal", is_flag=True, help="All operations of the run.")
-@dir_option
-@timeout_option
+@target_options
 @output_option
 def show(
     workflow_id: str,
     ordinal: int | None,
     with_journal: bool,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """Show a run (ID or ID/N): its status, what it waits for, and with --journal all it did."""
-    target = Target(directory, timeout_s)
     found = ask_of_run(
         target,
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
-            AskRun(name, number), Shown, lambda: show_files(directory, name, number)
+            AskRun(name, number), Shown, lambda: show_files(target.directory, name, number)
         ),
     )
     shown = found if isinstance(found, Shown) else found.answer
@@ -93,7 +86,7 @@ def show(
     else:
         print_run(info, journal if with_journal else None)
     if not isinstance(found, Shown):
-        print_files_notes(directory, found.reports)
+        print_files_notes(target.directory, found.reports)
 
 
 @runs.command("signal")
@@ -107,8 +100,7 @@ def show(
     help="Makes a repeated signal the same signal. [default: a new one]",
 )
 @run_option
-@dir_option
-@timeout_option
+@target_options
 @output_option
 @click.pass_context
 def signal(
@@ -119,8 +111,7 @@ def signal(
     is_agreed: bool,
     signal_id: str | None,
     ordinal: int | None,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """Send signal NAME to a run, with a JSON value (- reads it from stdin).
@@ -132,8 +123,8 @@ def signal(
     if not len(expected) - 1 <= len(words) <= len(expected):
         ctx.fail(f"expected {'NAME' if query is not None else 'ID NAME'} [JSON]")
     given = dict(zip(expected, words, strict=False))
-    name, payload = NAME.convert(given["name"], None, ctx), _payload(given.get("value"))
-    unique, target = signal_id or uuid.uuid4().hex, Target(directory, timeout_s)
+    name, payload = NAME.convert(given["name"], None, ctx), payload_of(given.get("value"))
+    unique = signal_id or uuid.uuid4().hex
     if query is None:
         workflow_id = RUN_ID.convert(given["id"], None, ctx)
         answer = _send(target, SendSignal(workflow_id, name, payload, unique, ordinal))
@@ -173,16 +164,14 @@ def _print_signalled(answer: Signalled, unique: str, output: str) -> None:
 @click.argument("name", type=NAME)
 @click.argument("value", metavar="[JSON]", required=False)
 @run_option
-@dir_option
-@timeout_option
+@target_options
 @output_option
 def query(
     workflow_id: str,
     name: str,
     value: str | None,
     ordinal: int | None,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """Ask query NAME of a run, with a JSON input (- reads it from stdin); print its answer."""
@@ -190,12 +179,12 @@ def query(
     def nobody() -> Answered:
         raise CommandFailed(
             ExitCode.UNAVAILABLE,
-            f"no process has {directory} open, and a query is answered by the workflow's code:"
-            f" start your application, or `fusee dev MODULE:ATTR --dir {directory}`",
+            f"no process has {target.directory} open, and a query is answered by the workflow's"
+            f" code: start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`",
         )
 
-    request = AskQuery(workflow_id, name, _payload(value), ordinal)
-    answer = Target(directory, timeout_s).ask(request, Answered, nobody)
+    request = AskQuery(workflow_id, name, payload_of(value), ordinal)
+    answer = target.ask(request, Answered, nobody)
     payload = answer.payload or b"null"
     if output == TSV:
         click.echo(payload)
@@ -211,26 +200,6 @@ def _send(target: Target, request: SendSignal) -> Signalled:
     return target.change(
         request, Signalled, lambda: signal_files(target.directory, request), advice
     )
-
-
-def _payload(value: str | None) -> bytes:
-    """Return the payload of a JSON text: the same bytes as the value sent from Python."""
-    if value is None:
-        return b""
-    text = sys.stdin.read(PAYLOAD_BYTES_MAX + 1) if value == "-" else value
-    if len(text) > PAYLOAD_BYTES_MAX:
-        raise click.BadParameter(
-            f"it is over the limit of {PAYLOAD_BYTES_MAX} bytes; send a reference to the data",
-            param_hint="JSON",
-        )
-    try:
-        parsed = msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeError) as error:
-        raise click.BadParameter(
-            f"{text[:60]!r} is not JSON ({error}); a text is written '\"like this\"'",
-            param_hint="JSON",
-        ) from None
-    return codec_for(Any, where="the value").encode(parsed)
 
 
 def _field(value: Any) -> str:

@@ -1,4 +1,4 @@
-"""Whom a command asks: the process that has the directory open, else the files themselves.
+"""Whom `fusee runs` asks: a group, the process that has a directory open, or else its files.
 
 Between two looks a process may open or close the directory. What was refused because of that
 changed nothing, so the command looks again, for a few seconds.
@@ -6,10 +6,11 @@ changed nothing, so the command looks again, for a few seconds.
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar, cast
 
 import msgspec
 
@@ -17,12 +18,16 @@ from fusee.admin.client import NoOwner, Owner, OwnerLost
 from fusee.admin.messages import Answer, RefusalKind, Refused, Request
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of, failure_of_refusal
+from fusee.cli.group_target import GroupTarget, optional_group_options
+from fusee.cli.options import dir_option, timeout_option
+from fusee.cli.remote import ask_replicas
 from fusee.io.directory import LockHolder
 from fusee.io.holder import find_holder
 from fusee.node.offline import DirectoryChanged, check_directory
 
 A = TypeVar("A", bound=Answer)
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 
 SETTLE_S = 5.0
 """How long a command waits for a directory that is being opened or closed."""
@@ -30,10 +35,12 @@ _LOOK_AGAIN_S = 0.05
 
 
 class Target(msgspec.Struct, frozen=True):
-    """One directory, and how long its owner may take."""
+    """A directory or a group, and how long its engine may take."""
 
     directory: Path
     timeout_s: float
+    group: GroupTarget | None = None
+    """If set, its replicas are asked, and the directory is not."""
 
     def ask(
         self,
@@ -44,6 +51,8 @@ class Target(msgspec.Struct, frozen=True):
         changes: bool = False,
     ) -> A | T:
         """Return the owner's answer, or what `otherwise` returns when there is no owner."""
+        if self.group is not None:
+            return _checked(ask_replicas(self.group, request, self.timeout_s, changes), expected)
         check_directory(self.directory)
         deadline = time.monotonic() + min(SETTLE_S, self.timeout_s)
         while True:
@@ -82,6 +91,18 @@ class Target(msgspec.Struct, frozen=True):
     def _ask_owner(self, request: Request) -> Answer:
         with Owner.connect(self.directory, self.timeout_s) as owner:
             return owner.ask(request)
+
+
+def target_options(command: F) -> F:
+    """Give a command the options that say whom it asks, as `target`."""
+
+    @functools.wraps(command)
+    def run(
+        *args: Any, directory: Path, timeout_s: float, group: GroupTarget | None, **kwargs: Any
+    ) -> Any:
+        return command(*args, target=Target(directory, timeout_s, group), **kwargs)
+
+    return cast("F", dir_option(timeout_option(optional_group_options(run))))
 
 
 def _checked(answer: Answer, expected: type[A]) -> A:

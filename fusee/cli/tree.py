@@ -11,19 +11,16 @@ from fusee.cli.files import tree_files
 from fusee.cli.finding import print_files_notes
 from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
-    dir_option,
     output_option,
     run_argument,
     run_option,
-    timeout_option,
 )
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
-from fusee.cli.target import Target
+from fusee.cli.target import Target, target_options
 from fusee.cli.watch import state_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from pathlib import Path
 
     from fusee.engine.tree import Branch
 
@@ -33,20 +30,16 @@ HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 @click.command("tree")
 @run_argument
 @run_option
-@dir_option
-@timeout_option
+@target_options
 @output_option
-def tree(
-    workflow_id: str, ordinal: int | None, directory: Path, timeout_s: float, output: str
-) -> None:
+def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
     """Show a run (ID or ID/N) with the runs that it continues, and those it has signalled."""
-    target = Target(directory, timeout_s)
     found = ask_of_run(
         target,
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
-            AskTree(name, number), Grown, lambda: tree_files(directory, name, number)
+            AskTree(name, number), Grown, lambda: tree_files(target.directory, name, number)
         ),
     )
     grown = (found if isinstance(found, Grown) else found.answer).tree
@@ -63,7 +56,7 @@ def tree(
             words = [branch.link, name, *cells]
             click.echo(lines + visible("  ".join(word for word in words if word)))
     if not isinstance(found, Grown):
-        print_files_notes(directory, found.reports)
+        print_files_notes(target.directory, found.reports)
     if grown.is_cut:
         print_note(f"there are more than these {len(branches)} runs; ask for one of them")
 

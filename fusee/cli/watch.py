@@ -15,14 +15,12 @@ from fusee.cli.finding import kept_behind
 from fusee.cli.naming import ask_of_run
 from fusee.cli.options import (
     Seconds,
-    dir_option,
     output_option,
     run_argument,
     run_option,
-    timeout_option,
 )
 from fusee.cli.output import JSON, TSV, print_note, print_tsv, visible
-from fusee.cli.target import Target
+from fusee.cli.target import Target, target_options
 from fusee.engine.views import PendingOperation, RunInfo, RunStatus
 
 
@@ -38,15 +36,13 @@ from fusee.engine.views import PendingOperation, RunInfo, RunStatus
     metavar="SECONDS",
     help="How often to look.",
 )
-@dir_option
-@timeout_option
+@target_options
 @output_option
 def watch(
     workflow_id: str,
     ordinal: int | None,
     period_s: float,
-    directory: Path,
-    timeout_s: float,
+    target: Target,
     output: str,
 ) -> None:
     """Print a line whenever a run has moved, until it has ended, or the last that continues it.
@@ -54,7 +50,6 @@ def watch(
     The run is ID or ID/N. Ends with 0 when it has completed, and with 1 when it has ended in any
     other way.
     """
-    target = Target(directory, timeout_s)
 
     look = partial(_look, target)
     info = ask_of_run(target, workflow_id, ordinal, look)

@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
     from fusee.node.handover_line import OnAsked
+    from fusee.node.request_bridge import RequestBridge
     from fusee.store.keeper import Keeper
     from fusee.store.places import Place
     from fusee.vr.status import NodeStatus
@@ -112,6 +113,8 @@ class Membership:
     """Whether the run store is being replaced by another replica's (C-17)."""
     measure_lag: MeasureLag | None = None
     """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
+    requests: RequestBridge | None = None
+    """Brings operators' requests about runs from the network."""
 
 
 @dataclass(slots=True)

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
+from fusee.admin.trees import tree_of
+from fusee.api.requests import Caller, Count, Delete
 from fusee.base.names import check_id, check_ordinal
 from fusee.embed.handle import Run
 from fusee.embed.lists import RunList, matching
-from fusee.embed.trees import tree_of
 from fusee.record.payload import codec_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.embed.handle import RunClient
     from fusee.embed.options import StartOptions
     from fusee.engine.admission import OnConflict, Reuse
     from fusee.engine.listing import RunCount
@@ -103,14 +103,15 @@ class EngineCalls:
         going through the list, raises `BadQuery` for a query that makes no sense, `StorageFull`
         while the disk takes nothing for the run store, and `Overloaded` while that fails otherwise.
         """
-        return RunList(self._client().runs, matching(query, match, cursor), limit)
+        return RunList(self._client(), matching(query, match, cursor), limit)
 
     async def count(self, query: str = "", *, match: Iterable[SearchChange] = ()) -> RunCount:
         """Return how many runs match, and how many of each group: "GROUP BY status".
 
         Arguments and errors are those of `runs`.
         """
-        return await self._client().count(matching(query, match))
+        wanted = matching(query, match)
+        return await self._client().call(Count(wanted.query, wanted.keys))
 
     async def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
         """Return a run with the runs that it is linked with: those that it continues or that
@@ -133,7 +134,7 @@ class EngineCalls:
         Raises `StillRunning` for a run that is open, and `RunNotFound` where there never was one.
         """
         check_id(workflow_id, what="workflow ID")
-        return (await self._client().delete(workflow_id, check_ordinal(ordinal))).was_there
+        return (await self._client().call(Delete(workflow_id, check_ordinal(ordinal)))).was_there
 
     async def _start(
         self,
@@ -147,6 +148,6 @@ class EngineCalls:
         """Start a run; with `is_acknowledged` false, perhaps return before it is durable."""
         raise NotImplementedError
 
-    def _client(self) -> RunClient:
+    def _client(self) -> Caller:
         """Return what carries the calls of a run."""
         raise NotImplementedError

@@ -12,8 +12,8 @@ knows, and the caller is told so (SD-3).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Callable
+from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import EngineError, NoQuorum, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.embed.answers import value_of
@@ -21,8 +21,9 @@ from fusee.embed.outgoing import Lost, NoRoom, Outgoing
 from fusee.embed.standby import Standby
 
 if TYPE_CHECKING:
+    from fusee.api.requests import Request
+    from fusee.embed.client import Client
     from fusee.engine.roles import Roles
-    from fusee.wire.calls import Asked
 
 T = TypeVar("T")
 
@@ -39,11 +40,13 @@ class Carrier:
 
     def __init__(
         self,
+        here: Client,
         roles: Roles,
         outgoing: Outgoing,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
     ) -> None:
+        self._here = here
         self._roles = roles
         self._outgoing = outgoing
         self._loop = loop
@@ -63,22 +66,20 @@ class Carrier:
 
     async def carry(
         self,
-        asked: Asked,
-        here: Callable[[], Awaitable[T]],
-        read: Callable[[Any], T],
+        request: Request[T],
         *,
-        identity: str = "",
+        again: Request[T] | None = None,
         wait_s: float | None = CALL_S,
-        again: tuple[Asked, Callable[[], Awaitable[T]]] | None = None,
         has_waited: bool = False,
     ) -> T:
-        """Make a call where the primary is, again after each failover.
+        """Carry out a request on the primary, and send it again after each failover.
 
-        `again` takes the place of `asked` and `here` once the call may have been carried out. One
-        that `has_waited` goes on waiting where there is no room (CA-4).
-        Raises `OutcomeUnknown` for one with an `identity` that may have been carried out, else
+        `again` takes the place of `request` once that may have been carried out. A request that
+        `has_waited` goes on waiting where there is no room (CA-4).
+        Raises `OutcomeUnknown` for one with an identity that may have been carried out, else
         `NoQuorum`, and `Overloaded` where too many look for a primary.
         """
+        identity = request.identity
         until_s = None if wait_s is None else self._loop.time() + wait_s
         standby = self._results if wait_s is None else self._calls
         if not has_waited:
@@ -89,7 +90,7 @@ class Carrier:
             limit = asyncio.timeout_at(until_s)
             try:
                 async with limit:
-                    return await self._once(asked, here, read, until_s)
+                    return await self._once(request, until_s)
             except NotPrimary:
                 may_have_begun = True
             except Lost as lost:
@@ -107,7 +108,7 @@ class Carrier:
                 may_have_begun = True
                 break
             if may_have_begun and again is not None:
-                asked, here = again
+                request = again
             has_waited = True
             await standby.wait(changes, until_s)
         raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
@@ -119,21 +120,16 @@ class Carrier:
         self._check_usable()
         return not self._roles.is_replaced
 
-    async def _once(
-        self,
-        asked: Asked,
-        here: Callable[[], Awaitable[T]],
-        read: Callable[[Any], T],
-        until_s: float | None,
-    ) -> T:
+    async def _once(self, request: Request[T], until_s: float | None) -> T:
         """Make a call where the primary is. Raises `Lost` if there is none, too."""
         if self._roles.takes_calls:
-            return await here()
+            return await self._here.call(request)
         primary = self._roles.primary
         if primary is None:
             raise Lost(may_have_begun=False)
         left_s = None if until_s is None else max(0, until_s - self._loop.time())
-        return read(value_of(await self._outgoing.ask(primary, asked, left_s)))
+        sent = request.at_level(self._here.core.log.format_level)
+        return request.result_of(value_of(await self._outgoing.ask(primary, sent, left_s)))
 
 
 def _no_answer(identity: str, is_replaced: bool) -> EngineError:

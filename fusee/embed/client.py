@@ -11,27 +11,30 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
+from msgspec.structs import astuple
+
+from fusee.api import requests
 from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded, RunStoreDamaged
 from fusee.base.ids import Ticket
 from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
-from fusee.embed.ends import Unheard, outcome_of, within
+from fusee.base.version import __version__
+from fusee.embed.ends import Unheard, within
 from fusee.embed.telling import tell
 from fusee.engine import admission, deleting, messages, views
-from fusee.engine.admission import Admitted, StartPolicy
+from fusee.engine.admission import StartPolicy
 from fusee.engine.commitlog import Pressure
+from fusee.engine.listing import Wanted
 from fusee.engine.run import Finished, Run
 from fusee.record.kinds import Closed, Started, Status
 from fusee.record.payload import large_payload
+from fusee.wire.calls import Began
 
 if TYPE_CHECKING:
     from fusee.embed.finding import Finding
     from fusee.engine.core import Core
     from fusee.engine.deleting import Deleted
-    from fusee.engine.listing import Found, RunCount, Wanted
-    from fusee.record.payload import Codec
-    from fusee.sdk.retry import Duration
-    from fusee.wire.calls import StepOutcome
+    from fusee.engine.listing import Found, RunCount
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -52,6 +55,8 @@ class Client:
         on_bug: Callable[[BaseException], None],
         entropy: Callable[[int], bytes],
         confirm: Callable[[Callable[[bool], object]], None] | None = None,
+        *,
+        python: str,
     ) -> None:
         self.core = core
         self._loop = loop
@@ -69,6 +74,23 @@ class Client:
         self.waiting_for_room = 0
         """How many calls wait for the pressure to fall."""
         self._room: asyncio.Event = asyncio.Event()
+        self._python = python
+        self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
+            requests.Start: self._start,
+            requests.Signal: self._signal,
+            requests.Query: self._query,
+            requests.Delete: self._delete,
+            requests.Result: self._result,
+            requests.Show: self._show,
+            requests.Newest: self._newest,
+            requests.Runs: self._runs,
+            requests.Count: self._count,
+            requests.Outcomes: self._accept_outcomes,
+        }
+
+    def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
+        """Carry out a request on this engine; see `api.requests.Caller`."""
+        return self._handlers[type(request)](request)
 
     # ------------------------------------------------------------ waiting
 
@@ -182,44 +204,34 @@ class Client:
 
     # ------------------------------------------------------------ calls
 
-    async def start(
-        self,
-        workflow_id: str,
-        started: Started,
-        policy: StartPolicy,
-        *,
-        is_acknowledged: bool = True,
-    ) -> Admitted:
-        """Begin a run, or find the one the policy leads to; return once that is durable.
-
-        With `is_acknowledged` false it returns at once, for callers that wait for more.
-        """
+    async def _start(self, request: requests.Start) -> Began:
+        workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
+        assert request.retention_s is not None, "the engine that has the workflow has set it"
         await self._admit()
+        started = Started(
+            request.workflow,
+            request.version,
+            request.input,
+            request.request_id,
+            self.core.log.now_us(),
+            self._python,
+            __version__,
+            request.retention_s,
+            attributes=request.attributes,
+        )
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
         admitted = await self._refusing(admission.start, self.core, workflow_id, started, policy)
         if admitted.input_differs:
             self._warn(f"start of {workflow_id!r}: the run that was found has another input")
-        if is_acknowledged:
+        if request.is_acknowledged:
             await self.committed(admitted.ticket)
             if not admitted.started_by_me:
                 await self._confirmed()
-        return admitted
+        return Began(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
 
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-        since: int = 0,
-    ) -> bool:
-        """Send a signal; return once it is durable.
-
-        The answer is whether this `signal_id` was known with another value, which then stands.
-        `since` is for one that comes again; see `engine.messages`.
-        """
+    async def _signal(self, request: requests.Signal) -> bool:
+        workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
         await self._admit()
         if len(payload) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
@@ -233,8 +245,8 @@ class Client:
         await self.committed(signalled.ticket)
         return signalled.input_differs
 
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended; return once that is durable."""
+    async def _delete(self, request: requests.Delete) -> Deleted:
+        workflow_id, ordinal = request.workflow_id, request.ordinal
         await self._admit()
         deleted, ticket = await self._refusing(deleting.delete, self.core, workflow_id, ordinal)
         await self.committed(ticket)
@@ -242,7 +254,7 @@ class Client:
             await self._confirmed()
         return deleted
 
-    async def accept_outcomes(self, outcomes: list[StepOutcome]) -> None:
+    async def _accept_outcomes(self, request: requests.Outcomes) -> None:
         """Record what functions of an earlier primary have finished, where it is still wanted.
 
         Returns once that is durable, so that the sender may forget the outcomes.
@@ -251,15 +263,14 @@ class Client:
         from fusee.engine.outcome_transfer import accept
 
         await self._admit()
-        self._guarded(accept, self.core, outcomes)
+        self._guarded(accept, self.core, request.outcomes)
         await self.committed(self.core.log.appended)
         await self._confirmed()  # A primary that is itself deposed may not know these steps.
 
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
+    async def _query(self, request: requests.Query) -> bytes:
         """Ask a run; the answer waits until the state it reads is durable."""
         self._check_usable()
+        workflow_id, ordinal, name, payload = astuple(request)
         answer = await self._wait(
             lambda take: messages.query(self.core, workflow_id, ordinal, name, payload, take)
         )
@@ -284,20 +295,15 @@ class Client:
             raise error
         return found
 
-    async def describe(self, workflow_id: str, ordinal: int | None) -> views.RunInfo:
-        """Describe a run; what it says is durable."""
-        return await self._view(workflow_id, ordinal, self._info)
+    async def _show(self, request: requests.Show) -> tuple[views.RunInfo, list[views.JournalEntry]]:
+        def look(found: Run | Finished) -> tuple[views.RunInfo, list[views.JournalEntry]]:
+            info = views.describe(found, self.core.journal_limits)
+            return info, views.journal(found) if request.with_journal else []
 
-    def _info(self, found: Run | Finished) -> views.RunInfo:
-        return views.describe(found, self.core.journal_limits)
+        return await self._view(request.workflow_id, request.ordinal, look)
 
-    async def newest(self, workflow_id: str) -> int:
-        """Return the ordinal of the newest run of an ID; it is durable."""
-        return await self._view(workflow_id, None, lambda found: found.ordinal)
-
-    async def journal(self, workflow_id: str, ordinal: int | None) -> list[views.JournalEntry]:
-        """Return a run's operations; what they say is durable."""
-        return await self._view(workflow_id, ordinal, views.journal)
+    async def _newest(self, request: requests.Newest) -> int:
+        return await self._view(request.workflow_id, None, lambda found: found.ordinal)
 
     async def _view(
         self, workflow_id: str, ordinal: int | None, look: Callable[[Run | Finished], T]
@@ -307,18 +313,11 @@ class Client:
         await self._confirmed()
         return seen
 
-    async def show(
-        self, workflow_id: str, ordinal: int | None
-    ) -> tuple[views.RunInfo, list[views.JournalEntry]]:
-        """Return the description and the operations of a run, both of one moment."""
-        return await self._view(workflow_id, ordinal, lambda r: (self._info(r), views.journal(r)))
+    async def _runs(self, request: requests.Runs) -> Found:
+        return await self._found(lambda finding: finding.find(Wanted(*astuple(request))))
 
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list; what it says is durable. Raises `BadQuery`."""
-        return await self._found(lambda finding: finding.find(wanted))
-
-    async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs; what it says is durable. Raises `BadQuery`."""
+    async def _count(self, request: requests.Count) -> RunCount:
+        wanted = Wanted(request.query, keys=request.keys)
         return await self._found(lambda finding: finding.count(wanted))
 
     async def _found(self, ask: Callable[[Finding], Coroutine[Any, Any, T]]) -> T:
@@ -347,19 +346,13 @@ class Client:
         finally:
             asking.cancel()
 
-    async def result(
-        self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
-    ) -> Any:
-        """Wait for a run to end; return its value once that is durable."""
-        found = await self._find(workflow_id, ordinal, goes_on=True)
-        key, ending = f"{workflow_id}/{ordinal or found.ordinal}", self._end_of(found)
+    async def _result(self, request: requests.Result) -> tuple[int, Closed]:
+        workflow_id, timeout_s = request.workflow_id, request.timeout_s
+        found = await self._find(workflow_id, request.ordinal, goes_on=True)
+        ordinal, ending = request.ordinal or found.ordinal, self._end_of(found)
         del found  # Who waits must not keep a run in memory (PK-5).
-        closed = await (ending if timeout is None else within(ending, timeout, workflow_id))
-        return outcome_of(key, closed, codec)
-
-    async def ended(self, workflow_id: str, ordinal: int) -> Closed:
-        """Wait for a run to end; return the record that says how, once that is durable."""
-        return await self._end_of(await self._find(workflow_id, ordinal, goes_on=True))
+        closed = await (ending if timeout_s is None else within(ending, timeout_s, workflow_id))
+        return ordinal, closed
 
     async def _end_of(self, found: Run | Finished) -> Closed:
         """Wait for the end of a run, or of the last of those that continue it."""

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from msgspec import UNSET, UnsetType
 
-import fusee
+from fusee.api.requests import Caller, Start
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
@@ -27,13 +27,12 @@ from fusee.base.names import check_id
 from fusee.embed.arguments import resolve_config
 from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble_memory
 from fusee.embed.calls import EngineCalls
-from fusee.embed.handle import Run, RunClient
+from fusee.embed.handle import Run
 from fusee.embed.life import Life
 from fusee.embed.options import StartOptions
 from fusee.embed.programs import Registry
 from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
-from fusee.record.kinds import Started
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.retry import Duration
@@ -97,6 +96,7 @@ class Engine(EngineCalls):
         health: str | bool | UnsetType = UNSET,
         wait: Wait | UnsetType = UNSET,
         systemd_notify: bool | UnsetType = UNSET,
+        accept_unknown_workflows: bool | UnsetType = UNSET,
     ) -> Engine:
         """Return an engine on a directory, or on ":memory:"; enter it to open it.
 
@@ -124,6 +124,8 @@ class Engine(EngineCalls):
         wait: with "ready" entering waits until the group answers calls, however long. With
             "listening" calls wait instead, 30 s at most: then `NotInitialised` or `NoQuorum`.
         systemd_notify: report readiness and feed the watchdog of a `Type=notify` unit.
+        accept_unknown_workflows: during a rolling deploy, accept a start that another replica has
+            the code for, and hold the run until such a replica leads (docs/cluster.md).
 
         Argument errors and `ConfigError` are raised here. Entering raises `DirectoryLocked`,
         `DirectoryRefused` and `AcknowledgedDataLost`, and OSError where an address is taken.
@@ -144,6 +146,7 @@ class Engine(EngineCalls):
             health=health,
             wait=wait,
             systemd_notify=systemd_notify,
+            accept_unknown_workflows=accept_unknown_workflows,
         )
         surroundings, opening = Surroundings(), Opening()
         return Engine(
@@ -280,22 +283,22 @@ class Engine(EngineCalls):
         payload = definition.signature.check(args, kwargs)
         life = self.life if self._founding is None else await self._founding.opened()
         request_id = self._options.request_id or self._surroundings.entropy(16).hex()
-        started = Started(
+        policy = self._options.policy
+        request = Start(
+            workflow_id,
             definition.name,
             definition.version,
             payload,
             hash128(request_id.encode()),
-            life.core.log.now_us(),
-            self._surroundings.python,
-            fusee.__version__,
+            policy.on_conflict,
+            policy.reuse,
+            self._options.attributes,
             definition.retention_s,
-            attributes=self._options.attributes,
+            is_acknowledged,
         )
         codec = definition.signature.result_codec
         try:
-            admitted = await life.client.start(
-                workflow_id, started, self._options.policy, is_acknowledged=is_acknowledged
-            )
+            began = await life.client.call(request)
         except (AlreadyRunning, AlreadyFinished) as error:
             error.run = Run(life.client, workflow_id, error.run.ordinal, codec)
             raise
@@ -305,13 +308,13 @@ class Engine(EngineCalls):
         return Run(
             life.client,
             workflow_id,
-            admitted.run.ordinal,
+            began.ordinal,
             codec,
-            started_by_me=admitted.started_by_me,
-            input_differs=admitted.input_differs,
+            started_by_me=began.started_by_me,
+            input_differs=began.input_differs,
         )
 
-    def _client(self) -> RunClient:
+    def _client(self) -> Caller:
         if self._founding is not None and not self._founding.is_over:
             return self._founding
         return self.life.client

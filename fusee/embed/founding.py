@@ -10,29 +10,26 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypeVar, cast
 
-from fusee.base.durations import seconds
+from msgspec.structs import replace
+
+from fusee.api.requests import Request, Result, Runs
 from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
 from fusee.embed.carrier import CALL_S
 from fusee.embed.ends import within
-from fusee.engine.listing import Wanted
 from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     from fusee.embed.assembly import Opening
     from fusee.embed.life import Life
-    from fusee.engine.deleting import Deleted
-    from fusee.engine.listing import Found, RunCount
-    from fusee.engine.views import JournalEntry, RunInfo
-    from fusee.record.payload import Codec
-    from fusee.sdk.retry import Duration
 
+R = TypeVar("R")
 LOGGER = logger("fusee")
 
 
 class Founding:
-    """Opens one engine, however long its group takes. Implements `fusee.embed.handle.RunClient`.
+    """Opens one engine, however long its group takes. Implements `api.requests.Caller`.
 
     A handle that was made meanwhile is good for ever.
     """
@@ -77,7 +74,7 @@ class Founding:
         try:
             while True:
                 with suppress(NoQuorum):
-                    await self._life.client.runs(Wanted(limit=1))
+                    await self._life.client.call(Runs(limit=1))
                     return
         except BaseException:
             await self._life.close(0)
@@ -117,50 +114,11 @@ class Founding:
 
     # ------------------------------------------------------------ calls of handles
 
-    async def result(
-        self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
-    ) -> Any:
-        """Wait for a run to end; return its value."""
-        begun_s = time.monotonic()
-        life = await within(self.opened(), timeout, workflow_id)
-        if timeout is not None:
-            timeout = max(0.0, seconds(timeout) - (time.monotonic() - begun_s))
-        return await life.client.result(workflow_id, ordinal, codec, timeout)
-
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-    ) -> bool:
-        """Send a signal."""
-        client = (await self.opened()).client
-        return await client.signal(workflow_id, ordinal, name, payload, signal_id)
-
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
-        """Ask a run."""
-        return await (await self.opened()).client.query(workflow_id, ordinal, name, payload)
-
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended."""
-        return await (await self.opened()).client.delete(workflow_id, ordinal)
-
-    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
-        """Describe a run."""
-        return await (await self.opened()).client.describe(workflow_id, ordinal)
-
-    async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
-        """Return a run's operations."""
-        return await (await self.opened()).client.journal(workflow_id, ordinal)
-
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list."""
-        return await (await self.opened()).client.runs(wanted)
-
-    async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs."""
-        return await (await self.opened()).client.count(wanted)
+    async def call(self, request: Request[R]) -> R:
+        """Carry out a request once the engine is open. That wait counts towards its timeout."""
+        if isinstance(request, Result) and request.timeout_s is not None:
+            begun_s = time.monotonic()
+            await within(self.opened(), request.timeout_s, request.workflow_id)
+            left_s = max(0.0, request.timeout_s - (time.monotonic() - begun_s))
+            return cast("R", await self._life.client.call(replace(request, timeout_s=left_s)))
+        return await (await self.opened()).client.call(cast("Request[R]", request))

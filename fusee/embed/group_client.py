@@ -7,75 +7,42 @@ answers nothing by itself (Q-10).
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
-import msgspec
+from msgspec.structs import replace
 
+from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, unread
+from fusee.api.requests import (
+    Delete,
+    Newest,
+    Outcomes,
+    Result,
+    Signal,
+    Start,
+)
 from fusee.base.errors import EngineError, NotPrimary, RunNotFound
 from fusee.base.names import check_id
-from fusee.embed.answers import (
-    RunAt,
-    closed_of,
-    count_of,
-    deleted_of,
-    found_of,
-    ordinal_of,
-    payload_of,
-    shown_of,
-)
-from fusee.embed.carrier import CALL_S, Carrier
-from fusee.embed.ends import outcome_of, within
+from fusee.embed.carrier import Carrier
+from fusee.embed.ends import within
 from fusee.embed.outgoing import Outgoing
 from fusee.embed.shared_ends import SharedEnds
 from fusee.engine.deleting import Deleted
-from fusee.engine.listing import Found, RunCount
 from fusee.engine.messages import committed_ordinal
-from fusee.engine.views import JournalEntry, RunInfo
 from fusee.record.kinds import Closed
-from fusee.wire.calls import (
-    Answer,
-    BadCall,
-    Began,
-    Call,
-    Count,
-    Delete,
-    Forget,
-    More,
-    Newest,
-    Outcomes,
-    Part,
-    Query,
-    Result,
-    Runs,
-    Show,
-    Signal,
-    Start,
-    Taken,
-    decode,
-    unread,
-)
+from fusee.wire.calls import Began
 
 if TYPE_CHECKING:
+    from fusee.api.envelopes import Said
+    from fusee.api.requests import Request
     from fusee.embed.client import Client
     from fusee.embed.serving import Serving
-    from fusee.engine.admission import StartPolicy
-    from fusee.engine.listing import Wanted
     from fusee.engine.roles import Roles
-    from fusee.record.kinds import Started
-    from fusee.record.payload import Codec
-    from fusee.sdk.retry import Duration
-    from fusee.wire.calls import Asked, CallTransport, Said, StepOutcome
+    from fusee.wire.calls import CallTransport, StepOutcome
 
 
-class Led(msgspec.Struct, frozen=True):
-    """What a start led to, wherever it was carried out."""
-
-    run: Any
-    started_by_me: bool
-    input_differs: bool
+T = TypeVar("T")
 
 
 class GroupClient:
@@ -96,8 +63,15 @@ class GroupClient:
         self._serving = serving
         self._check_usable = check_usable
         self._outgoing = Outgoing(transport, loop)
-        self._carrier = Carrier(roles, self._outgoing, loop, check_usable)
+        self._carrier = Carrier(here, roles, self._outgoing, loop, check_usable)
         self._ends = SharedEnds(loop)
+        self._routes: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
+            Start: self._start,
+            Signal: self._signal,
+            Delete: self._delete,
+            Result: self._result,
+        }
+        """Requests that need more than to be sent, and sent again."""
         transport.listen(self._hear, self._disconnected)
 
     # ------------------------------------------------------------ what happens around it
@@ -141,169 +115,61 @@ class GroupClient:
 
     # ------------------------------------------------------------ calls
 
-    async def start(
-        self,
-        workflow_id: str,
-        started: Started,
-        policy: StartPolicy,
-        *,
-        is_acknowledged: bool = True,
-    ) -> Led:
-        """Begin a run, or find the one the policy leads to; return once that is durable.
+    def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
+        """Carry out a request on the primary; see `api.requests.Caller`."""
+        route = self._routes.get(type(request), self._carrier.carry)
+        return route(request)
 
-        It always waits for that: who asks for the result next may ask another primary.
-        """
-        asked = Start(
-            workflow_id,
-            started.workflow,
-            started.version,
-            started.input,
-            started.request_id,
-            policy.on_conflict,
-            policy.reuse,
-            started.attributes,
-        )
+    async def _start(self, request: Start) -> Began:
+        # It always waits for the commit: its caller may ask another primary for the result.
+        return await self._carrier.carry(replace(request, is_acknowledged=True))
 
-        async def here() -> Led:
-            admitted = await self._here.start(workflow_id, started, policy)
-            return Led(admitted.run, admitted.started_by_me, admitted.input_differs)
-
-        def read(began: Began) -> Led:
-            return Led(RunAt(began.ordinal), began.started_by_me, began.input_differs)
-
-        return await self._carrier.carry(asked, here, read, identity=started.request_id.hex())
-
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-    ) -> bool:
-        """Send a signal; return whether its id was known with another value."""
+    async def _signal(self, request: Signal) -> bool:
+        workflow_id, ordinal, signal_id = request.workflow_id, request.ordinal, request.signal_id
         given = self._here.entropy(16).hex() if signal_id is None else signal_id
-        unique = check_id(given, what="signal_id")
+        request = replace(request, signal_id=check_id(given, what="signal_id"))
         self._check_usable()
         # The newest run now: sent again after a failover, the signal must not reach a later one.
         if ordinal is not None or signal_id is None:  # No run before has an id made just now.
             newest = ordinal or max(1, committed_ordinal(self._here.core, workflow_id))
         else:
             try:
-                newest = await self._newest(workflow_id)
+                newest = await self._carrier.carry(Newest(workflow_id))
             except RunNotFound as error:
                 newest = error.gone or 1
+        return await self._carrier.carry(request, again=replace(request, since=newest))
 
-        def trip(since: int) -> tuple[Asked, Callable[[], Awaitable[bool]]]:
-            asked = Signal(workflow_id, ordinal, name, payload, unique, since)
-            return asked, partial(self._here.signal, *msgspec.structs.astuple(asked))
-
-        def read(taken: Taken) -> bool:
-            return taken.input_differs
-
-        return await self._carrier.carry(*trip(0), read, identity=unique, again=trip(newest))
-
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended."""
-        if ordinal is None:
+    async def _delete(self, request: Delete) -> Deleted:
+        if request.ordinal is None:
             # The newest run now: sent again after a failover, the call must not mean a later one.
             try:
-                ordinal = await self._newest(workflow_id)
+                ordinal = await self._carrier.carry(Newest(request.workflow_id))
             except RunNotFound as error:
                 if error.gone:
                     return Deleted(error.gone, was_there=False)
                 raise
-        return await self._carrier.carry(
-            Delete(workflow_id, ordinal),
-            lambda: self._here.delete(workflow_id, ordinal),
-            deleted_of,
-            identity=f"{workflow_id}/{ordinal}",
-        )
+            request = replace(request, ordinal=ordinal)
+        return await self._carrier.carry(request)
 
     async def forward_outcomes(self, outcomes: list[StepOutcome]) -> None:
         """Offer step outcomes to the primary, however long it takes until there is one."""
-        here = partial(self._here.accept_outcomes, outcomes)
-        await self._carrier.carry(
-            Outcomes(outcomes), here, lambda _: None, wait_s=None, has_waited=True
-        )
+        await self._carrier.carry(Outcomes(outcomes), wait_s=None, has_waited=True)
 
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
-        """Ask a run."""
-        return await self._carrier.carry(
-            Query(workflow_id, ordinal, name, payload),
-            lambda: self._here.query(workflow_id, ordinal, name, payload),
-            payload_of,
-        )
-
-    async def show(
-        self, workflow_id: str, ordinal: int | None
-    ) -> tuple[RunInfo, list[JournalEntry]]:
-        """Return the description and the operations of a run, both of one moment."""
-        return await self._carrier.carry(
-            Show(workflow_id, ordinal, with_journal=True),
-            lambda: self._here.show(workflow_id, ordinal),
-            shown_of,
-        )
-
-    async def _newest(self, workflow_id: str, wait_s: float | None = CALL_S) -> int:
-        here = partial(self._here.newest, workflow_id)
-        return await self._carrier.carry(Newest(workflow_id), here, ordinal_of, wait_s=wait_s)
-
-    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
-        """Describe a run."""
-        return await self._carrier.carry(
-            Show(workflow_id, ordinal, with_journal=False),
-            lambda: self._here.describe(workflow_id, ordinal),
-            lambda value: shown_of(value)[0],
-        )
-
-    async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
-        """Return a run's operations."""
-        return (await self.show(workflow_id, ordinal))[1]
-
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list."""
-        return await self._carrier.carry(
-            Runs(wanted.query, wanted.limit, wanted.cursor, wanted.keys),
-            lambda: self._here.runs(wanted),
-            found_of,
-        )
-
-    async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs."""
-        return await self._carrier.carry(
-            Count(wanted.query, wanted.keys),
-            lambda: self._here.count(wanted),
-            count_of,
-        )
-
-    async def result(
-        self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
-    ) -> Any:
-        """Wait for a run to end; return its value. However many wait, one of them asks."""
-        ordinal, closed = await within(self._end_of(workflow_id, ordinal), timeout, workflow_id)
-        return outcome_of(f"{workflow_id}/{ordinal}", closed, codec)
+    async def _result(self, request: Result) -> tuple[int, Closed]:
+        ending = self._end_of(request.workflow_id, request.ordinal)
+        return await within(ending, request.timeout_s, request.workflow_id)
 
     async def _end_of(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
+        """Wait for the end of a run. However many wait on a backup, one of them asks."""
         if ordinal is None:
             # The newest run now: a later one must not answer for it after a failover.
-            ordinal = await self._newest(workflow_id, wait_s=None)
-        return ordinal, await self._ended(workflow_id, ordinal)
-
-    async def _ended(self, workflow_id: str, ordinal: int) -> Closed:
+            ordinal = await self._carrier.carry(Newest(workflow_id), wait_s=None)
+        request = Result(workflow_id, ordinal)
         if was_taken := self._roles.takes_calls:
             with suppress(NotPrimary):
-                return await self._here.ended(workflow_id, ordinal)
+                return await self._here.call(request)
 
-        def ask() -> Coroutine[Any, Any, Closed]:
-            return self._carrier.carry(
-                Result(workflow_id, ordinal),
-                lambda: self._here.ended(workflow_id, ordinal),
-                closed_of,
-                wait_s=None,
-                has_waited=was_taken,
-            )
+        async def ask() -> Closed:
+            return (await self._carrier.carry(request, wait_s=None, has_waited=was_taken))[1]
 
-        return await self._ends.wait(workflow_id, ordinal, ask)
+        return ordinal, await self._ends.wait(workflow_id, ordinal, ask)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
+from fusee.api.requests import Caller, Query, Result, Show, Signal
+from fusee.base.durations import seconds
+from fusee.embed.ends import outcome_of
 from fusee.sdk.messages import Asking, Sending, query_of, signal_of
 
 if TYPE_CHECKING:
-    from fusee.engine.deleting import Deleted
-    from fusee.engine.listing import Found, RunCount, Wanted
     from fusee.engine.views import JournalEntry, RunInfo
     from fusee.record.payload import Codec
     from fusee.sdk.retry import Duration
@@ -19,53 +20,6 @@ I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
 
 
-class RunClient(Protocol):
-    """What carries the calls of a handle to an engine; see `fusee.embed.client`."""
-
-    async def result(
-        self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
-    ) -> Any:
-        """Wait for a run to end; return its value."""
-        ...
-
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-    ) -> bool:
-        """Send a signal; return whether its id was known with another value."""
-        ...
-
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
-        """Ask a run."""
-        ...
-
-    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
-        """Describe a run."""
-        ...
-
-    async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
-        """Return a run's operations."""
-        ...
-
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended, the newest of its ID when no ordinal is given."""
-        ...
-
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list."""
-        ...
-
-    async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs."""
-        ...
-
-
 class Run(Generic[R]):
     """One run of a workflow. Cheap, stateless; cancelling a wait on it never touches the run."""
 
@@ -73,7 +27,7 @@ class Run(Generic[R]):
 
     def __init__(
         self,
-        client: RunClient,
+        client: Caller,
         workflow_id: str,
         ordinal: int | None,
         codec: Codec,
@@ -101,7 +55,9 @@ class Run(Generic[R]):
         Raises `WorkflowFailed` from the workflow's own exception, `WorkflowTerminated`,
         `WorkflowCancelled`, `RunNotFound`; TimeoutError when `timeout` passes first.
         """
-        value: R = await self._client.result(self.id, self.ordinal, self._codec, timeout)
+        timeout_s = None if timeout is None else seconds(timeout)
+        ordinal, closed = await self._client.call(Result(self.id, self.ordinal, timeout_s))
+        value: R = outcome_of(f"{self.id}/{ordinal}", closed, self._codec)
         return value
 
     @overload
@@ -124,7 +80,7 @@ class Run(Generic[R]):
         """
         typed = signal_of(signal)
         payload = typed.encode(value)
-        await self._client.signal(self.id, self.ordinal, typed.name, payload, signal_id)
+        await self._client.call(Signal(self.id, self.ordinal, typed.name, payload, signal_id))
 
     @overload
     async def query(self, query: Asking[None, O], /) -> O: ...
@@ -140,12 +96,13 @@ class Run(Generic[R]):
         """
         typed = query_of(query)
         payload = b"" if value is None else typed.encode(value)
-        return typed.decode(await self._client.query(self.id, self.ordinal, typed.name, payload))
+        answer = await self._client.call(Query(self.id, self.ordinal, typed.name, payload))
+        return typed.decode(answer)
 
     async def describe(self) -> RunInfo:
         """Return what the run is and what it waits for. Raises `RunNotFound`."""
-        return await self._client.describe(self.id, self.ordinal)
+        return (await self._client.call(Show(self.id, self.ordinal)))[0]
 
     async def journal(self) -> list[JournalEntry]:
         """Return the run's operations in the order its code called them. Raises `RunNotFound`."""
-        return await self._client.journal(self.id, self.ordinal)
+        return (await self._client.call(Show(self.id, self.ordinal, with_journal=True)))[1]

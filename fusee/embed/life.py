@@ -162,6 +162,7 @@ class Life:
             assembly.node.stop,
             surroundings.entropy,
             None if membership is None else membership.log.confirm,
+            python=surroundings.python,
         )
         self._wire_pump()
         if membership is not None:
@@ -179,7 +180,7 @@ class Life:
             self.loop,
             self.runner,
             clock=self.surroundings.clock,
-            python=self.surroundings.python,
+            accepts_unknown_workflows=self.config.accept_unknown_workflows,
             check_usable=self.check_usable,
             wake=self.pump.wake,
         )

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Self
 
-import msgspec
-
+from fusee.api.requests import Caller, Runs
 from fusee.engine.listing import PAGE_RUNS, Wanted
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.search import SearchChange
@@ -13,9 +12,8 @@ from fusee.search.expressions import Compare, Contains, Field, Instant, narrowed
 from fusee.search.parser import parse
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
+    from collections.abc import Iterable
 
-    from fusee.engine.listing import Found
     from fusee.engine.views import RunRow
     from fusee.search.expressions import Condition
 
@@ -28,13 +26,13 @@ class RunList:
 
     def __init__(
         self,
-        find: Callable[[Wanted], Awaitable[Found]],
+        client: Caller,
         wanted: Wanted,
         limit: int | None,
     ) -> None:
         if limit is not None and (type(limit) is not int or limit < 1):
             raise ValueError(f"limit={limit!r}: a whole number of at least 1, or None for all runs")
-        self._find = find
+        self._client = client
         self._wanted = wanted
         self._left = limit
         self._rows: list[RunRow] = []
@@ -55,8 +53,8 @@ class RunList:
 
     async def _read(self) -> None:
         size = PAGE_RUNS if self._left is None else min(self._left, PAGE_RUNS)
-        page = msgspec.structs.replace(self._wanted, limit=size, cursor=self.cursor)
-        found = await self._find(page)
+        page = Runs(self._wanted.query, size, self.cursor, self._wanted.keys)
+        found = await self._client.call(page)
         self._rows = found.rows[::-1]
         self.cursor = found.cursor
         if self._left is not None:

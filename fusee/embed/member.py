@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import fusee
 from fusee.base.errors import NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.embed.group_client import GroupClient
@@ -42,7 +41,7 @@ class Member:
         runner: StepRunner,
         *,
         clock: Clock,
-        python: str,
+        accepts_unknown_workflows: bool,
         check_usable: Callable[[], None],
         wake: Callable[[], None],
     ) -> None:
@@ -59,8 +58,7 @@ class Member:
             registry,
             membership.calls,
             replica=membership.name,
-            python=python,
-            version=fusee.__version__,
+            accepts_unknown_workflows=accepts_unknown_workflows,
         )
         self.client = GroupClient(here, self.roles, membership.calls, serving, loop, check_usable)
         self.handover = Handover(here, self.roles, membership.log, runner, loop, clock)

@@ -155,6 +155,7 @@ def take_seat(
             thread.handovers.listen,
             store.is_going,
             thread.lag_probe.measure,
+            requests=thread.requests,
         ),
         seat=seat,
         thread=thread,

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
+from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, encode
 from fusee.base.errors import EngineError, PayloadTooLarge
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
@@ -20,23 +21,15 @@ from fusee.base.limits import (
     WIRE_FRAME_BYTES_MAX,
 )
 from fusee.embed.telling import tell
-from fusee.wire.calls import (
-    Answer,
-    BadCall,
-    Call,
-    Elsewhere,
-    Forget,
-    More,
-    Part,
-    decode,
-    encode,
-)
+from fusee.wire.calls import Elsewhere
 from fusee.wire.session import CHECKSUM_SIZE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.wire.calls import Answered, Asked, CallTransport, Unread
+    from fusee.api.envelopes import Unread
+    from fusee.api.requests import AnyRequest, Request
+    from fusee.wire.calls import Answered, CallTransport
 
 
 CALL_BYTES_MAX = WIRE_FRAME_BYTES_MAX - CHECKSUM_SIZE
@@ -90,14 +83,16 @@ class Outgoing:
         self._unsaid: deque[tuple[int, bytes]] = deque()
         """What must arrive and has found no room yet: two words for each call at most."""
 
-    async def ask(self, slot: int, asked: Asked, timeout_s: float | None) -> Answered | Unread:
+    async def ask(
+        self, slot: int, asked: Request[Any], timeout_s: float | None
+    ) -> Answered | Unread:
         """Ask a replica; return its answer, which is never `Elsewhere`.
 
         Raises `Lost`, and `NoRoom` when too much is on its way; nothing was sent then.
         """
         self._last = number = self._last + 1
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
-        data = encode(Call(number, timeout_ms, asked))
+        data = encode(Call(number, timeout_ms, cast("AnyRequest", asked)))
         if len(data) > CALL_BYTES_MAX:
             text = f"the call has {len(data):,} bytes, and {CALL_BYTES_MAX:,} travel to the primary"
             raise PayloadTooLarge(text, len(data), CALL_BYTES_MAX, "call")

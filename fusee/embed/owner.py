@@ -3,29 +3,31 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from msgspec.structs import replace
 
 import fusee
-from fusee.admin.messages import OwnerInfo
-from fusee.embed.trees import tree_of
-from fusee.engine.listing import Wanted
+from fusee.admin.handler import answer_request, encode_answer
+from fusee.admin.messages import OwnerInfo, RefusalKind, Refused, decode_request
+from fusee.api.requests import Request, Start
+from fusee.base.errors import UnknownWorkflow
+from fusee.base.names import check_id
 from fusee.sdk.logs import logger
+from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.server import AdminServer
     from fusee.embed.life import Life
-    from fusee.engine.deleting import Deleted
-    from fusee.engine.listing import Found, RunCount
-    from fusee.engine.tree import RunTree
-    from fusee.engine.views import JournalEntry, RunInfo
 
+R = TypeVar("R")
 LOGGER = logger("fusee.admin")
 
 
 class OwnerTarget:
-    """Implements `admin.target.AdminTarget`: all calls go through the engine's client."""
+    """Implements `admin.handler.AdminTarget`: all calls go through the engine's client."""
 
     def __init__(self, life: Life) -> None:
         self._life = life
@@ -46,44 +48,39 @@ class OwnerTarget:
             held_runs=sum(run.held is not None for run in open_runs),
         )
 
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list."""
-        return await self._life.client.runs(wanted)
+    async def call(self, request: Request[R]) -> R:
+        """Carry out a request, on the primary if this engine is a backup."""
+        if isinstance(request, Start):
+            request = cast("Request[R]", self._checked_start(request))
+        return await self._life.client.call(request)
 
-    async def count(self, query: str) -> RunCount:
-        """Count runs."""
-        return await self._life.client.count(Wanted(query))
+    async def answer(self, body: bytes) -> bytes:
+        """Answer an encoded request that has come over the network."""
+        try:
+            request = decode_request(body)
+        except BadFrame as bad:
+            return encode_answer(Refused(RefusalKind.BAD_FRAME, str(bad)))
+        return encode_answer(await answer_request(self, request))
 
-    async def show(
-        self, workflow_id: str, ordinal: int | None
-    ) -> tuple[RunInfo, list[JournalEntry]]:
-        """Describe one run and return its operations."""
-        return await self._life.client.show(workflow_id, ordinal)
-
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-    ) -> bool:
-        """Send a signal; return whether its ID was known with another value."""
-        return await self._life.client.signal(workflow_id, ordinal, name, payload, signal_id)
-
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
-        """Ask a run's handler; return its answer as JSON."""
-        return await self._life.client.query(workflow_id, ordinal, name, payload)
-
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended."""
-        return await self._life.client.delete(workflow_id, ordinal)
-
-    async def tree(self, workflow_id: str, ordinal: int | None) -> RunTree:
-        """Return a run with the runs that it is linked with."""
-        return await tree_of(self._life.client, workflow_id, ordinal)
+    def _checked_start(self, request: Start) -> Start:
+        """An operator has no code: choose the version, and check the arguments against it."""
+        check_id(request.workflow_id, what="workflow ID")
+        registry = self._life.registry
+        newest = registry.newest(request.workflow)
+        workflow = registry.find(request.workflow, request.version) if request.version else newest
+        if workflow is None:
+            known = ", ".join(registry.versions(request.workflow))
+            raise UnknownWorkflow(
+                f"workflow {request.workflow}@{request.version} is not registered (registered:"
+                f" {known})"
+            )
+        return replace(
+            request,
+            version=workflow.version,
+            input=workflow.signature.check_json(request.input),
+            retention_s=workflow.retention_s,
+            is_acknowledged=True,
+        )
 
 
 def serve(life: Life, directory: Path) -> AdminServer | None:

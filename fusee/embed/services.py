@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.embed.filing import Filing
 from fusee.embed.marking import Marking
-from fusee.embed.owner import serve
+from fusee.embed.owner import OwnerTarget, serve
 from fusee.embed.slowing import Slowing
 from fusee.embed.watchdog import Watchdog
 from fusee.io.upkeep import Upkeep
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from fusee.embed.member import Member
     from fusee.embed.stored import Stored
     from fusee.io.step_runner import StepRunner
+    from fusee.node.request_bridge import RequestBridge
 
 
 def services_of(life: Life) -> list[Service]:
@@ -40,6 +41,8 @@ def services_of(life: Life) -> list[Service]:
         services.append(WatchdogService(life, seconds(config.blocked_after)))
     if assembly.directory is not None and life.has_admin:
         services.append(AdminSocketService(life, assembly.directory.path))
+    if assembly.membership is not None and assembly.membership.requests is not None:
+        services.append(RemoteRequestService(life, assembly.membership.requests))
     return services
 
 
@@ -180,3 +183,14 @@ class AdminSocketService(Service):
     async def wait_closed(self) -> None:
         if self._server is not None:
             await self._server.close()
+
+
+class RemoteRequestService(Service):
+    """Answers `fusee runs --seed`, whose requests come in at the replica's port."""
+
+    def __init__(self, life: Life, bridge: RequestBridge) -> None:
+        self._life = life
+        self._bridge = bridge
+
+    def start(self) -> None:
+        self._bridge.listen(self._life.loop, OwnerTarget(self._life).answer)

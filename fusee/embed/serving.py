@@ -10,8 +10,12 @@ import asyncio
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
-import msgspec
+from msgspec.structs import replace
 
+from fusee.api.envelopes import Answer, Part, Unread, encode
+from fusee.api.requests import (
+    Start,
+)
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -23,6 +27,7 @@ from fusee.base.errors import (
     PayloadMismatch,
     UnknownWorkflow,
 )
+from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
     ANSWER_PART_BYTES_MAX,
@@ -30,43 +35,21 @@ from fusee.base.limits import (
     WAITING_CALLS_MAX,
 )
 from fusee.base.names import check_id
+from fusee.base.version import __version__
 from fusee.embed.outgoing import SEND_AGAIN_S
-from fusee.engine.admission import StartPolicy
-from fusee.engine.listing import Wanted
 from fusee.record.failure import encode_failure
-from fusee.record.group import encode_records
-from fusee.record.kinds import Started
-from fusee.wire.calls import (
-    Answer,
-    Began,
-    Count,
-    Delete,
-    Elsewhere,
-    Newest,
-    Outcomes,
-    Part,
-    Query,
-    Refused,
-    Result,
-    Runs,
-    Show,
-    Signal,
-    Start,
-    Taken,
-    Unread,
-    Value,
-    encode,
-)
+from fusee.wire.calls import Elsewhere, Refused
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.api.envelopes import Call
+    from fusee.api.requests import Request
     from fusee.embed.client import Client
     from fusee.embed.programs import Registry
     from fusee.sdk.workflow import Workflow
-    from fusee.wire.calls import Answered, Asked, Call, CallTransport
+    from fusee.wire.calls import Answered, CallTransport
 
-_encode = msgspec.msgpack.Encoder().encode
 _CALLS_MAX = CALLS_AWAY_MAX + WAITING_CALLS_MAX
 """What one origin may have here; it counts itself, so more is a bug of it."""
 
@@ -82,16 +65,14 @@ class Serving:
         transport: CallTransport,
         *,
         replica: str,
-        python: str,
-        version: str,
+        accepts_unknown_workflows: bool,
     ) -> None:
         self._here = here
         self._leads = leads
         self._registry = registry
         self._transport = transport
         self._replica = replica
-        self._python = python
-        self._version = version
+        self._accepts_unknown_workflows = accepts_unknown_workflows
         self._calls: dict[tuple[int, int], asyncio.Task[None]] = {}
         self._counts: Counter[int] = Counter()
         """So many of them are of the replica in each slot."""
@@ -200,76 +181,57 @@ class Serving:
         finally:
             self._taken.pop(key, None)
 
-    async def _carry_out(self, asked: Asked | Unread) -> Answered:
-        here = self._here
-        match asked:
-            case Start():
-                return await self._start(asked)
-            case Signal(workflow_id, ordinal, name, payload, signal_id, since):
-                return Taken(
-                    await here.signal(workflow_id, ordinal, name, payload, signal_id, since)
-                )
-            case Query(workflow_id, ordinal, name, payload):
-                return Value(await here.query(workflow_id, ordinal, name, payload))
-            case Delete(workflow_id, ordinal):
-                return Value(_encode(await here.delete(workflow_id, ordinal)))
-            case Result(workflow_id, ordinal):
-                return Value(encode_records([await here.ended(workflow_id, ordinal)]))
-            case Show(workflow_id, ordinal, with_journal=True):
-                return Value(_encode(await here.show(workflow_id, ordinal)))
-            case Show(workflow_id, ordinal):
-                return Value(_encode((await here.describe(workflow_id, ordinal), ())))
-            case Newest(workflow_id):
-                return Value(_encode(await here.newest(workflow_id)))
-            case Runs(query, limit, cursor, keys):
-                return Value(_encode(await here.runs(Wanted(query, limit, cursor, keys))))
-            case Count(query, keys):
-                return Value(_encode(await here.count(Wanted(query, keys=keys))))
-            case Outcomes(outcomes):
-                await here.accept_outcomes(outcomes)
-                return Value(b"")
-            case Unread(text):
-                raise EngineError(
-                    f"the primary, replica {self._replica} of release {self._version}, does not"
-                    f" understand this call: {text}"
-                )
-
-    async def _start(self, asked: Start) -> Began:
-        check_id(asked.workflow_id, what="workflow ID")
-        known = self._here.core.table.of_request(asked.workflow_id, asked.request_id)
-        # A primary of another release may have begun the run, and its answer be lost.
-        retention_s = self._checked_workflow(asked).retention_s if known is None else 0
-        started = Started(
-            asked.workflow,
-            asked.version,
-            asked.input,
-            asked.request_id,
-            self._here.core.log.now_us(),
-            self._python,
-            self._version,
-            retention_s,
-            attributes=asked.attributes,
-        )
-        policy = StartPolicy(asked.on_conflict, asked.reuse)
-        admitted = await self._here.start(asked.workflow_id, started, policy)
-        return Began(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
-
-    def _checked_workflow(self, asked: Start) -> Workflow[Any, Any]:
-        """Return the workflow of a start, which this process has and whose input it reads."""
-        workflow = self._registry.find(asked.workflow, asked.version)
-        if workflow is None:
-            known = ", ".join(self._registry.versions(asked.workflow)) or "none"
-            raise UnknownWorkflow(
-                f"workflow {asked.workflow}@{asked.version} is not registered with the primary,"
-                f" replica {self._replica} (registered versions: {known}): roll out the release"
-                " that has it to all replicas before it is started"
+    async def _carry_out(self, asked: Request[Any] | Unread) -> Answered:
+        if isinstance(asked, Unread):
+            raise EngineError(
+                f"the primary, replica {self._replica} of release {__version__}, does not"
+                f" understand this call: {asked.text}"
             )
+        request: Request[Any] = self._checked_start(asked) if isinstance(asked, Start) else asked
+        return request.answer_of(await self._here.call(request))
+
+    def _checked_start(self, asked: Start) -> Start:
+        """Return a start with the retention that its run is to have, or raise why it is refused."""
+        check_id(asked.workflow_id, what="workflow ID")
+        workflow = self._registry.find(asked.workflow, asked.version)
+        if self._here.core.table.of_request(asked.workflow_id, asked.request_id) is not None:
+            retention_s = 0  # A primary of another release has begun the run already.
+        elif workflow is None:
+            retention_s = self._retention_without_code(asked)
+        else:
+            self._check_input(workflow, asked)
+            retention_s = workflow.retention_s
+        return replace(asked, retention_s=retention_s, is_acknowledged=True)
+
+    def _retention_without_code(self, asked: Start) -> int:
+        """Accept a start that only its origin can run: it is held until such a replica leads."""
+        if not self._accepts_unknown_workflows:
+            advice = (
+                "roll out the release that has it to all replicas first, or set"
+                " accept_unknown_workflows = true to hold such runs until a replica that has it"
+                " leads"
+            )
+        elif asked.on_conflict == "terminate_existing":
+            advice = (
+                "accept_unknown_workflows does not apply with terminate_existing, which would end a"
+                " run for one that cannot move. Start it again when the deploy has finished"
+            )
+        elif asked.retention_s is None:
+            advice = level_needed("accept_unknown_workflows", FormatLevel.FORWARDED_OUTCOMES)
+        else:
+            return asked.retention_s
+        known = ", ".join(self._registry.versions(asked.workflow)) or "none"
+        raise UnknownWorkflow(
+            f"workflow {asked.workflow}@{asked.version} is not registered with the primary,"
+            f" replica {self._replica} (registered versions: {known}): {advice}"
+        )
+
+    def _check_input(self, workflow: Workflow[Any, Any], asked: Start) -> None:
         try:
             workflow.signature.decode_call(asked.input)
         except DecodeError as error:
             text = f"the primary, replica {self._replica}, reads other arguments: {error}"
             raise PayloadMismatch(text) from None
-        return workflow
 
 
 def _refusal(error: Exception) -> Refused:

@@ -52,9 +52,6 @@ class Admitted(msgspec.Struct):
 
 def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
     """Begin a run, or find the one that the policy leads to. Raises `Refused`."""
-    if started.at_us > core.log.recent_us:
-        # Written while this replica did not lead, by a clock that did not count.
-        started = msgspec.structs.replace(started, at_us=core.log.now_us())
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started)
     known = core.table.of_request(workflow_id, started.request_id)

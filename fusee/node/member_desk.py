@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.node.member_changes import MemberChanges
+from fusee.node.request_bridge import RequestBridge
 from fusee.vr import choice
 from fusee.wire.operators import (
     Answer,
@@ -33,6 +34,7 @@ from fusee.wire.operators import (
     Replace,
     Reserve,
     Reserved,
+    RunsRequest,
     Standing,
     Undecided,
     ViewBegun,
@@ -51,6 +53,7 @@ class MemberDesk:
     """Implements `fusee.io.visits.Desk`."""
 
     def __init__(self, me: Self, node: GroupNode, handovers: HandoverLine) -> None:
+        self.requests = RequestBridge()
         self._me = me
         self._node = node
         self._handovers = handovers
@@ -63,6 +66,8 @@ class MemberDesk:
                 return self._standing()
             case AskHistory():
                 return self._history()
+            case RunsRequest():
+                return await self.requests.answer(question.body)
             case HandOver():
                 return await self._hand_over(question)
             case Drain():

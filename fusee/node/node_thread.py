@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from fusee.node.group_storage import GroupStorage
     from fusee.node.history_file import HistoryFile
     from fusee.node.news import News, Unit
+    from fusee.node.request_bridge import RequestBridge
     from fusee.node.store_line import Shelf
     from fusee.node.transport import Transport
     from fusee.vr.clocks import TimeBounds
@@ -100,6 +101,8 @@ class NodeThread:
     _node_class = GroupNode
     """The simulator puts a subclass here, which checks the node after every input."""
     node: GroupNode
+    requests: RequestBridge
+    """Carries operators' requests about runs to the engine; there once the node is open."""
     handovers: HandoverLine
     """Carries an operator's wish that another member leads; there once the node is open."""
 
@@ -315,6 +318,7 @@ class NodeThread:
                 self._serve(self._shelf)
             self.handovers = HandoverLine(self.node, self._wake_engine, self._wake)
             desk = MemberDesk(self._me, self.node, self.handovers)
+            self.requests = desk.requests
             self._peers = Peers(
                 self._me,
                 self.node,

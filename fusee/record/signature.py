@@ -154,6 +154,26 @@ class CallSignature:
             raise self._mismatch(str(exc)) from exc
         return data
 
+    def check_json(self, data: bytes) -> bytes:
+        """Return the payload of a call whose arguments a person wrote as one JSON object."""
+        names = [param.key for param in self._params]
+        try:
+            given = _read_members(data) if data else {}
+        except msgspec.MsgspecError:
+            example = ", ".join(f'"{name}": ...' for name in names)
+            raise self._mismatch(f"give the arguments by name, as {{{example}}}") from None
+        for name in given:
+            if name not in names:
+                raise self._mismatch(f"there is no parameter {name!r}")
+        for param in self._params:
+            is_named = param.kind not in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+            if is_named and param.default is Parameter.empty and param.key not in given:
+                raise self._mismatch(f"the argument {param.name!r} is missing")
+        try:
+            return self.check(*self.decode_call(data))
+        except DecodeError as exc:
+            raise self._mismatch(str(exc)) from exc
+
     def snapshot_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:

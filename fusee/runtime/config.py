@@ -115,6 +115,12 @@ class EngineConfig:
     systemd_notify: bool = _setting(
         types.BOOLEAN, "Report readiness and feed the watchdog if NOTIFY_SOCKET is set.", False
     )
+    accept_unknown_workflows: bool = _setting(
+        types.BOOLEAN,
+        "As primary, accept a start of a workflow or version that only the sending replica has,"
+        " and hold the run until a replica with that code leads.",
+        False,
+    )
     wait: Wait = _setting(
         types.choice("listening", "ready"),
         "Whether opening a replica returns when it listens, or when its group answers calls.",

@@ -7,10 +7,13 @@ as a careful client does, with the same request id or signal id, until somebody 
 from __future__ import annotations
 
 from asyncio import _get_running_loop
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from fusee.base.durations import seconds, to_us
-from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed, WorkflowFailed
+from msgspec.structs import replace
+
+from fusee.api.requests import Request, Result, Signal
+from fusee.base.durations import to_us
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run
 from fusee.embed.options import StartOptions
@@ -25,12 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
-    from fusee.embed.handle import RunClient
-    from fusee.engine.deleting import Deleted
-    from fusee.engine.listing import Found, RunCount, Wanted
-    from fusee.engine.views import JournalEntry, RunInfo
-    from fusee.record.payload import Codec
-    from fusee.sdk.retry import Duration
+    from fusee.record.kinds import Closed
     from fusee.testing.world import World
 
 R = TypeVar("R")
@@ -111,79 +109,45 @@ def _carried_by(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) ->
 
 
 class SimClient:
-    """`fusee.embed.handle.RunClient`: carries the calls of a handle to whichever process serves."""
+    """Carries requests to whichever process serves. Implements `api.requests.Caller`."""
 
     def __init__(self, world: World) -> None:
         self._world = world
 
-    async def _ask(self, question: Callable[[RunClient], Awaitable[T]]) -> T:
+    async def call(self, request: Request[T]) -> T:
+        """Carry out a request, again after each death of a process."""
+        world = self._world
+        asked: object = request
+        if isinstance(asked, Result) and asked.timeout_s is not None:
+            return cast("T", await self._result_within(asked, asked.timeout_s))
+        if isinstance(asked, Signal):
+            shown = text_of(asked.payload)[:80]
+            world.trace.add(world.now_us, "signal", asked.workflow_id, asked.name, shown)
+            if asked.signal_id is None:
+                asked = replace(asked, signal_id=world.random.randbytes(16).hex())
+        return await self._ask(lambda: cast("Request[T]", asked))
+
+    async def _ask(self, request: Callable[[], Request[T]]) -> T:
         check_outside(self._world, "a call of a run")
         try:
-            return await self._world.call(lambda engine: question(engine.life.client))
-        except (WorkflowFailed, QueryFailed) as error:
+            return await self._world.call(lambda engine: engine.life.client.call(request()))
+        except QueryFailed as error:
             if error.__cause__ is not None:
                 # A cold process raised its own copy of the class.
                 error.__cause__ = as_here(error.__cause__)
             raise
 
-    async def result(
-        self, workflow_id: str, ordinal: int | None, codec: Codec, timeout: Duration | None
-    ) -> Any:
-        """Wait for a run to end; return its value. Each process gets what is left of `timeout`."""
-        if timeout is None:
-            return await self._ask(lambda client: client.result(workflow_id, ordinal, codec, None))
-        until_us = self._world.now_us + to_us(timeout)
+    async def _result_within(self, request: Result, timeout_s: float) -> tuple[int, Closed]:
+        """Wait for a run to end. Each process gets what is left of the timeout."""
+        until_us = self._world.now_us + to_us(timeout_s)
 
-        def wait(client: RunClient) -> Awaitable[Any]:
-            left_s = max(0, until_us - self._world.now_us) / 1e6
-            return client.result(workflow_id, ordinal, codec, left_s)
+        def with_time_left() -> Result:
+            return replace(request, timeout_s=max(0, until_us - self._world.now_us) / 1e6)
 
         try:
-            return await self._ask(wait)
+            return await self._ask(with_time_left)
         except TimeoutError:  # Its text names only what was left.
             raise TimeoutError(
-                f"run {workflow_id!r} did not end within {seconds(timeout):g} s; only the wait is "
+                f"run {request.workflow_id!r} did not end within {timeout_s:g} s; only the wait is "
                 "over, and describe() says where the run is"
             ) from None
-
-    async def signal(
-        self,
-        workflow_id: str,
-        ordinal: int | None,
-        name: str,
-        payload: bytes,
-        signal_id: str | None,
-    ) -> bool:
-        """Send a signal, until somebody has it."""
-        world = self._world
-        world.trace.add(world.now_us, "signal", workflow_id, name, text_of(payload)[:80])
-        drawn = world.random.randbytes(16).hex() if signal_id is None else signal_id
-        return await self._ask(
-            lambda client: client.signal(workflow_id, ordinal, name, payload, drawn)
-        )
-
-    async def query(
-        self, workflow_id: str, ordinal: int | None, name: str, payload: bytes
-    ) -> bytes:
-        """Ask a run."""
-        return await self._ask(lambda client: client.query(workflow_id, ordinal, name, payload))
-
-    async def describe(self, workflow_id: str, ordinal: int | None) -> RunInfo:
-        """Describe a run."""
-        return await self._ask(lambda client: client.describe(workflow_id, ordinal))
-
-    async def journal(self, workflow_id: str, ordinal: int | None) -> list[JournalEntry]:
-        """Return a run's operations."""
-        return await self._ask(lambda client: client.journal(workflow_id, ordinal))
-
-    async def delete(self, workflow_id: str, ordinal: int | None) -> Deleted:
-        """Delete a run that has ended."""
-        return await self._ask(lambda client: client.delete(workflow_id, ordinal))
-
-    async def runs(self, wanted: Wanted) -> Found:
-        """Return one page of a list."""
-        return await self._ask(lambda client: client.runs(wanted))
-
-    async def count(self, wanted: Wanted) -> RunCount:
-        """Count runs."""
-        return await self._ask(lambda client: client.count(wanted))

@@ -165,8 +165,15 @@ class Drain(Message, frozen=True, tag="drain"):
     is_drained: bool = True
 
 
+class RunsRequest(Message, frozen=True, tag="runs"):
+    """A request about runs for the replica's engine, encoded as for `owner.sock`."""
+
+    body: bytes
+
+
 Question = (
     AskStanding
+    | RunsRequest
     | AskHistory
     | Reserve
     | Found
@@ -352,6 +359,12 @@ class Begun(Message, frozen=True, tag="begun"):
     """What else people should know."""
 
 
+class RunsAnswer(Message, frozen=True, tag="runs"):
+    """The engine's encoded answer to a `RunsRequest`."""
+
+    body: bytes
+
+
 class No(Message, frozen=True, tag="no"):
     """It did nothing. `reason` is a `NoReason` or a later word, `text` is for people."""
 
@@ -384,10 +397,12 @@ class NoReason(StrEnum):
     NOT_UNDERSTOOD = "not_understood"
     NOT_OPEN = "not_open"
     """No view change waits for anybody's word."""
+    NOT_SERVING = "not_serving"
+    """The replica's engine is not open."""
     FAILED = "failed"
 
 
-Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun | No
+Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun | RunsAnswer | No
 
 
 encode: Callable[[Question | Answer], bytes] = msgspec.msgpack.Encoder().encode

@@ -1,6 +1,6 @@
 DESCRIPTION = "A signal that is sent again after a failover gets a new id, and counts twice."
 MODULE = "fusee.embed.group_client"
-FRAGMENT = "asked = Signal(workflow_id, ordinal, name, payload, unique, since)"
-INSTEAD = "asked = Signal(workflow_id, ordinal, name, payload, f'{unique}{since}', since)"
+FRAGMENT = "again=replace(request, since=newest)"
+INSTEAD = "again=replace(request, since=newest, signal_id=f'{given}{newest}')"
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"

@@ -1,7 +1,7 @@
 DESCRIPTION = "A start is acknowledged when it is appended."
 MODULE = "fusee.embed.client"
 FRAGMENT = """\
-        if is_acknowledged:
+        if request.is_acknowledged:
             await self.committed(admitted.ticket)
 """
 INSTEAD = ""

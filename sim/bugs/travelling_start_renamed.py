@@ -1,6 +1,6 @@
 DESCRIPTION = "A start that has travelled to the primary gets an identity of its own there."
 MODULE = "fusee.embed.serving"
-FRAGMENT = "            asked.request_id,\n"
-INSTEAD = "            self._here.entropy(16),\n"
+FRAGMENT = "replace(asked, retention_s=retention_s, is_acknowledged=True)"
+INSTEAD = "replace(asked, retention_s=retention_s, request_id=self._here.entropy(16))"
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"

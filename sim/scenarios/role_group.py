@@ -347,7 +347,8 @@ class Group:
                 membership=membership,
             )
 
-        seat.engine = Engine(assemble, Registry(workflows), EngineConfig(drain=0.0), **options)
+        options.setdefault("config", EngineConfig(drain=0.0))
+        seat.engine = Engine(assemble, Registry(workflows), **options)
         async with seat.engine:
             self.seats.append(seat)
             yield seat

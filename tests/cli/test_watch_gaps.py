@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee import Context, RunNotFound, workflow
-from fusee.engine.listing import Wanted
+from fusee.api.requests import Runs, Show
 from tests.support.owners import live, strange
 
 GONE = RunNotFound("it is gone")
@@ -23,8 +23,8 @@ def said(tmp_path):
     with live(tmp_path, [counts]) as owner:
         owner.call(owner.start(counts, "a", 3).result)
         client = owner.engine.life.client
-        shown = {n: owner.call(lambda n=n: client.show("a", n)) for n in range(1, 5)}
-        listed = {n: owner.call(lambda n=n: client.runs(Wanted(f"run = {n}"))) for n in shown}
+        shown = {n: owner.call(lambda n=n: client.call(Show("a", n, True))) for n in range(1, 5)}
+        listed = {n: owner.call(lambda n=n: client.call(Runs(f"run = {n}"))) for n in shown}
     return shown, listed
 
 

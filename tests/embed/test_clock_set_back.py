@@ -13,10 +13,8 @@ import pytest
 from fusee import Context, Engine, workflow
 from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.programs import Registry
-from fusee.engine.admission import StartPolicy
 from fusee.io.clock import SystemClock
 from fusee.io.directory import Directory
-from fusee.record.kinds import Started
 from tests.support.aio import in_loop
 from tests.support.counting import count_up
 from tests.support.devices import open_device
@@ -107,13 +105,3 @@ async def test_slowed_time_never_goes_back_and_the_clock_catches_up_with_it() ->
         assert max(b - a for a, b in pairwise(seen)) <= 1
         assert seen[1600] == MORNING_US + 1500
         assert seen[-1] == clock.now_us
-
-
-@in_loop
-async def test_a_start_from_a_clock_that_is_ahead_begins_now() -> None:
-    async with opened(naps) as world:
-        now_us = world.core.log.now_us()
-        started = Started("naps", "1", b"[]", bytes(16), now_us + 5_000_000)
-        await world.engine.life.here.start("early", started, StartPolicy())
-
-        assert world.run_of("early").facts().at_us == now_us

@@ -21,6 +21,7 @@ from fusee import (
 from fusee.admin.asked import Heard
 from fusee.admin.caller import ask, ask_group
 from fusee.admin.founding_plan import carry_out, plan_founding
+from fusee.api.requests import Show
 from fusee.base.clock import Clock
 from fusee.embed.assembly import Assembly, Opening, Wake, assemble_directory
 from fusee.embed.founding import Founding
@@ -153,7 +154,7 @@ async def test_calls_wait_for_a_group_no_longer_than_for_a_quorum():
     founding = Founding(life, opening, call_s=0.01)
     await founding.begin()
     with pytest.raises(NotInitialised, match="fusee cluster init"):
-        await founding.describe("order-1", None)
+        await founding.call(Show("order-1", None))
     await founding.end()
 
 

@@ -6,11 +6,12 @@ import asyncio
 
 import pytest
 
+from fusee.api import requests
+from fusee.api.envelopes import Call, decode
 from fusee.base.errors import EngineStopped, OutcomeUnknown
 from fusee.base.limits import CALLS_AWAY_MAX, WAITING_CALLS_MAX
 from fusee.embed.standby import TRIES_MAX
 from fusee.engine.commitlog import Pressure
-from fusee.wire.calls import Call, decode
 from sim.scenarios.role_group import Group
 from tests.embed.test_group_calls import go, renamed, speaker, three, waiter
 from tests.support.aio import in_loop, spin, until
@@ -149,7 +150,9 @@ async def test_a_primary_that_is_overloaded_cannot_say_what_became_of_a_call():
         await until(lambda: bool(group.batches))
         second.pressure = Pressure.STOP_STEPS
         waiting = [
-            asyncio.ensure_future(second.engine.life.here.signal("b", None, "go", b"", None))
+            asyncio.ensure_future(
+                second.engine.life.here.call(requests.Signal("b", None, "go", b"", None))
+            )
             for _ in range(WAITING_CALLS_MAX)
         ]
 

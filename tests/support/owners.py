@@ -101,25 +101,7 @@ class StrangeTarget:
     def info(self):
         return OwnerInfo(1, "0", [], 0, 0)
 
-    async def runs(self, wanted):
-        return await self._act()
-
-    async def count(self, query):
-        return await self._act()
-
-    async def show(self, workflow_id, ordinal):
-        return await self._act()
-
-    async def signal(self, workflow_id, ordinal, name, payload, signal_id):
-        return await self._act()
-
-    async def query(self, workflow_id, ordinal, name, payload):
-        return await self._act()
-
-    async def delete(self, workflow_id, ordinal):
-        return await self._act()
-
-    async def tree(self, workflow_id, ordinal):
+    async def call(self, request):
         return await self._act()
 
 

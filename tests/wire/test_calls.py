@@ -2,32 +2,15 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from fusee.api.envelopes import Answer, BadCall, Call, Forget, decode, encode
+from fusee.api.requests import Count, Newest, Query, Result, Runs, Show, Signal, Start
 from fusee.base.limits import ID_BYTES_MAX, PAYLOAD_BYTES_MAX
-from fusee.wire.calls import (
-    Answer,
-    BadCall,
-    Began,
-    Call,
-    Count,
-    Elsewhere,
-    Forget,
-    Newest,
-    Query,
-    Refused,
-    Result,
-    Runs,
-    Show,
-    Signal,
-    Start,
-    Taken,
-    Value,
-    decode,
-    encode,
-)
+from fusee.wire.calls import Began, Elsewhere, Refused, Taken, Value
 
 ASKED = (
     Start("a", "order", "1", b"{}", bytes(16), "fail", "allow"),
@@ -92,3 +75,18 @@ def test_a_damaged_message_is_refused_or_is_another_message(said, draw):
 def test_what_is_out_of_bounds_is_refused(asked):
     with pytest.raises(BadCall):
         decode(encode(Call(1, None, asked)))
+
+
+def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add_only_defaults():
+    start = Start("a", "order", "1", b"{}", bytes(16), "fail", "allow", retention_s=60)
+
+    assert [msgspec.msgpack.decode(encode(one.at_level(1))) for one in (start, *ASKED[1:])] == [
+        ["start", "a", "order", "1", b"{}", bytes(16), "fail", "allow", {}, None, True],
+        ["signal", "a", None, "go", b"", "s 1", 0],
+        ["query", "a", 3, "seen", b""],
+        ["result", "a", 1, None],
+        ["show", "a", None, True],
+        ["newest", "a"],
+        ["runs", "running", 10, None, {}],
+        ["count", "running", {}],
+    ]

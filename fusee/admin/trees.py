@@ -5,25 +5,26 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from fusee.api.requests import Show
 from fusee.base.errors import RunNotFound
 from fusee.engine.tree import grow
 
 if TYPE_CHECKING:
-    from fusee.embed.handle import RunClient
+    from fusee.api.requests import Caller
     from fusee.engine.tree import RunTree
     from fusee.engine.views import RunInfo
 
 
-async def tree_of(client: RunClient, workflow_id: str, ordinal: int | None) -> RunTree:
+async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:
     """Return a run with what it is linked with. Raises `RunNotFound`."""
-    growing = grow(await client.describe(workflow_id, ordinal))
+    growing = grow((await client.call(Show(workflow_id, ordinal)))[0])
     run: RunInfo | None = None
     try:
         wanted = next(growing)
         while True:
             await asyncio.sleep(0)
             try:
-                run = await client.describe(*wanted)
+                run, _ = await client.call(Show(*wanted))
             except RunNotFound:
                 run = None
             wanted = growing.send(run)

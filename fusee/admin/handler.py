@@ -1,0 +1,91 @@
+"""Answer an operator's requests about runs, from `owner.sock` or from the network."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any, Protocol, cast
+
+from msgspec.structs import astuple
+
+from fusee.admin import messages
+from fusee.admin.messages import RefusalKind, Refused
+from fusee.admin.refusals import refusal_of
+from fusee.admin.trees import tree_of
+from fusee.api import requests
+from fusee.api.requests import Caller
+from fusee.base.errors import FuseeError
+from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
+from fusee.base.names import check_id, check_name
+from fusee.sdk.logs import logger
+
+if TYPE_CHECKING:
+    from fusee.admin.messages import Answer, OwnerInfo, Request
+
+LOGGER = logger("fusee.admin")
+
+
+class AdminTarget(Caller, Protocol):
+    """An engine as operators see it."""
+
+    def check_usable(self) -> None:
+        """Raise `FuseeError` when no call can be made; nothing was done then."""
+        ...
+
+    def info(self) -> OwnerInfo:
+        """Say who owns the directory and how many runs there are."""
+        ...
+
+
+async def answer_request(target: AdminTarget, request: Request) -> Answer:
+    """Carry out a request. Every error becomes a refusal, and the engine goes on."""
+    try:
+        target.check_usable()
+    except FuseeError as error:
+        return Refused(RefusalKind.CLOSING, f"process {os.getpid()}: {error}")
+    try:
+        return await _carry_out(target, request)
+    except Exception as error:
+        refused = refusal_of(error)
+        if refused.kind == RefusalKind.INTERNAL:
+            LOGGER.exception("admin: a request failed")
+        return refused
+
+
+def encode_answer(answer: Answer) -> bytes:
+    """Return the bytes of an answer, or of a refusal if it is too large to send."""
+    body = messages.encode_message(answer)
+    if len(body) <= ADMIN_ANSWER_BYTES_MAX:
+        return body
+    text = f"the answer has {len(body)} bytes; ask for less (runs list --limit)"
+    return messages.encode_message(Refused(RefusalKind.TOO_LARGE, text))
+
+
+async def _carry_out(target: AdminTarget, request: Request) -> Answer:
+    """New calls come as `SendCall`. The other messages are what every release sends and reads."""
+    call = target.call
+    match request:
+        case messages.SendCall():
+            inner = cast("requests.Request[Any]", request.request)
+            return messages.CallAnswered(inner.answer_of(await call(inner)))
+        case messages.AskInfo():
+            return target.info()
+        case messages.AskRuns(wanted):
+            found = await call(requests.Runs(*astuple(wanted)))
+            return messages.Runs(found.rows, found.cursor)
+        case messages.AskCount(query):
+            return messages.Counted(await call(requests.Count(query)))
+        case messages.AskRun(workflow_id, ordinal):
+            return messages.Shown(*await call(requests.Show(check_id(workflow_id), ordinal, True)))
+        case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
+            check_id(workflow_id)
+            check_id(signal_id, what="signal's ID")
+            check_name(name, what="signal's name")
+            signal = requests.Signal(workflow_id, ordinal, name, payload, signal_id)
+            return messages.Signalled(await call(signal))
+        case messages.AskQuery(workflow_id, name, payload, ordinal):
+            asked = requests.Query(check_id(workflow_id), ordinal, name, payload)
+            return messages.Answered(await call(asked))
+        case messages.DeleteRun(workflow_id, ordinal):
+            return messages.RunDeleted(await call(requests.Delete(check_id(workflow_id), ordinal)))
+        case messages.AskTree(workflow_id, ordinal):
+            return messages.Grown(await tree_of(target, check_id(workflow_id), ordinal))

@@ -1,0 +1,228 @@
+"""One request type for each call of an engine, with its result type and its idempotency key.
+
+Every transport has one method, `Caller.call(request)`: the local engine, the router of a group,
+the admin socket and the simulator. To add a call, add its request here and to `ClientRequest`, and
+its handler to `fusee.embed.client`.
+
+Requests travel as msgpack arrays. Tags are never reused, and fields are only appended, with a
+default; an older release ignores them. A request may be carried out more than once, because its
+origin sends it again after a failover; the IDs in it make that one start or one signal.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Protocol, Self, TypeVar
+
+import msgspec
+from msgspec import Meta
+from msgspec.structs import replace
+
+from fusee.base.errors import EngineError
+from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX
+from fusee.engine.admission import OnConflict, Reuse
+from fusee.engine.deleting import Deleted
+from fusee.engine.listing import PAGE_RUNS, Found, RunCount
+from fusee.engine.views import JournalEntry, RunInfo
+from fusee.record.attributes import Attributes
+from fusee.record.group import decode_records, encode_records
+from fusee.record.kinds import Closed
+from fusee.wire.calls import Began, Id, Name, Ordinal, Payload, StepOutcome, Taken, Value, Words
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
+    from fusee.wire.calls import Answered
+
+R = TypeVar("R")
+_encode = msgspec.msgpack.Encoder().encode
+_decoder_of = cache(msgspec.msgpack.Decoder)
+
+
+class Request(Words, Generic[R], frozen=True):
+    """A call whose result is of the type `R`."""
+
+    result_type: ClassVar[Any]
+    """`R` at run time, for results that travel as msgpack inside a `Value`."""
+
+    @property
+    def identity(self) -> str:
+        """What makes a repeated request the same one; empty for a request that changes nothing."""
+        return ""
+
+    def at_level(self, format_level: int) -> Self:
+        """Return the request with defaults in the fields that this level does not use (K-4)."""
+        return self
+
+    def answer_of(self, result: R) -> Answered:
+        """Return a result as it travels."""
+        return Value(_encode(result))
+
+    def result_of(self, answer: Any) -> R:
+        """Return the result that has travelled."""
+        try:
+            result: R = _decoder_of(self.result_type).decode(answer.payload)
+        except msgspec.ValidationError as error:  # It has words that only a later release knows.
+            raise unreadable_answer(str(error)) from None
+        return result
+
+
+class Caller(Protocol):
+    """Carries requests to an engine."""
+
+    def call(self, request: Request[R]) -> Awaitable[R]:
+        """Carry out a request; return its result once everything that it reports is durable."""
+        ...
+
+
+def unreadable_answer(text: str) -> EngineError:
+    """Return the error for an answer of a later release."""
+    done = "the primary has done what was asked"
+    return EngineError(f"{done}, and this release does not understand its answer: {text}")
+
+
+class Start(Request[Began], frozen=True, tag="start"):
+    """Begin a run, or find the one that the policy leads to."""
+
+    workflow_id: Id
+    workflow: Name
+    version: Name
+    input: Payload
+    request_id: Annotated[bytes, Meta(min_length=16, max_length=16)]
+    on_conflict: OnConflict
+    reuse: Reuse
+    attributes: Attributes = {}
+    retention_s: Annotated[int, Meta(ge=0)] | None = None
+    """Set by an origin that has the workflow, so that a primary without it can accept the start."""
+    is_acknowledged: bool = True
+    """False lets a standalone engine answer before the commit, for a caller that goes on to wait
+    for the result. A group always waits for the commit."""
+
+    @property
+    def identity(self) -> str:
+        return self.request_id.hex()
+
+    def at_level(self, format_level: int) -> Self:
+        is_new = format_level >= FormatLevel.FORWARDED_OUTCOMES
+        return self if is_new else replace(self, retention_s=None)
+
+    def answer_of(self, result: Began) -> Answered:
+        return result
+
+    def result_of(self, answer: Began) -> Began:
+        return answer
+
+
+class Signal(Request[bool], frozen=True, tag="signal"):
+    """Record a signal. The result says whether its ID was known with another value."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    name: Name
+    payload: Payload
+    signal_id: Id | None
+    """The first transport that gets None makes up an ID."""
+    since: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] = 0
+    """If it is sent again: the newest run when it was sent first. 0 is for the first time."""
+
+    @property
+    def identity(self) -> str:
+        return self.signal_id or ""
+
+    def answer_of(self, result: bool) -> Answered:
+        return Taken(result)
+
+    def result_of(self, answer: Taken) -> bool:
+        return answer.input_differs
+
+
+class Query(Request[bytes], frozen=True, tag="query"):
+    """Ask a run's handler. Its input and its answer are JSON."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    name: Name
+    payload: Payload
+
+    def answer_of(self, result: bytes) -> Answered:
+        return Value(result)
+
+    def result_of(self, answer: Value) -> bytes:
+        return answer.payload
+
+
+class Delete(Request[Deleted], frozen=True, tag="delete"):
+    """Delete a run that has ended. A router replaces an ordinal of None before it sends this."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    result_type: ClassVar[Any] = Deleted
+
+    @property
+    def identity(self) -> str:
+        return f"{self.workflow_id}/{self.ordinal}"
+
+
+class Result(Request[tuple[int, Closed]], frozen=True, tag="result"):
+    """Wait for a run to end. The result is its ordinal and the record that closed its chain."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    """A router replaces None before it sends this."""
+    timeout_s: float | None = None
+    """The caller's own limit. A router applies it, and sends None."""
+
+    def answer_of(self, result: tuple[int, Closed]) -> Answered:
+        return Value(encode_records([result[1]]))
+
+    def result_of(self, answer: Value) -> tuple[int, Closed]:
+        closed = decode_records(answer.payload)[0]
+        assert isinstance(closed, Closed), closed
+        assert self.ordinal is not None
+        return self.ordinal, closed
+
+
+class Show(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show"):
+    """Describe a run, and list its operations as of the same moment if they are wanted."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    with_journal: bool = False
+    result_type: ClassVar[Any] = tuple[RunInfo, list[JournalEntry]]
+
+
+class Newest(Request[int], frozen=True, tag="newest"):
+    """Say which run of an ID is the newest. Unlike `Show` it reads no journal."""
+
+    workflow_id: Id
+    result_type: ClassVar[Any] = int
+
+
+class Runs(Request[Found], frozen=True, tag="runs"):
+    """Return one page of a list of runs; the fields are those of `engine.listing.Wanted`."""
+
+    query: str = ""
+    limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
+    cursor: str | None = None
+    keys: dict[str, int] = {}
+    result_type: ClassVar[Any] = Found
+
+
+class Count(Request[RunCount], frozen=True, tag="count"):
+    """Count runs."""
+
+    query: str
+    keys: dict[str, int] = {}
+    result_type: ClassVar[Any] = RunCount
+
+
+class Outcomes(Request[None], frozen=True, tag="outcomes"):
+    """Record what functions of an earlier primary have finished. Needs format level 2 (K-4)."""
+
+    outcomes: Annotated[list[StepOutcome], Meta(max_length=FORWARDED_OUTCOMES_MAX)]
+    result_type: ClassVar[Any] = None
+
+
+ClientRequest = Start | Signal | Query | Delete | Result | Show | Newest | Runs | Count
+AnyRequest = ClientRequest | Outcomes
