@@ -23,6 +23,8 @@ class FormatLevel(IntEnum):
     """The first release. Its members announce no level."""
     FORWARDED_OUTCOMES = 2
     """A deposed primary sends the outcomes of finished steps to its successor."""
+    PRIMARY_HEAD = 2
+    """A primary tells a member that connects how far it has ordered, which ends doubts (H-12)."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

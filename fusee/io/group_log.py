@@ -231,12 +231,13 @@ class GroupLog(QueuedLog):
         The copy does not say what came before it, so a seal does.
         """
         content = self._content
-        if content.log.damaged.get(batch.op) != batch.hash:
+        if content.log.damaged.get(batch.op) not in (batch.hash, b""):
             return
         places: list[FramePlace] = []
         frame = batch_frame(batch, content.log_gen, self.superblock.log_view)
         yield from self._lay([frame, self._new_seal()], places)
         content.log.mend(identity_of(batch), places[0])
+        content.log.name(BatchId(batch.op - 1, batch.prev))
 
     def _stage(self, duty: Stage) -> Steps:
         view = self.superblock.view

@@ -27,10 +27,11 @@ from fusee.io.log_files import (
 )
 from fusee.io.member_tail import read_tail
 from fusee.io.read_ahead import ReadAhead
+from fusee.io.rebuild import rebuild_log
 from fusee.io.reservation import take_back
 from fusee.log.boot import next_boot
 from fusee.log.ending import LogEnd
-from fusee.log.member_scan import MemberBarred, MemberScan
+from fusee.log.member_scan import MemberBarred, MemberScan, NeedsRebuild
 from fusee.log.member_writer import MemberWriter
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Checkpoint, Role, Superblock, SuperblockFault, SuperblockRefused
@@ -64,6 +65,8 @@ class OpenedMember(msgspec.Struct, frozen=True):
     """Group time never goes below this."""
     end: LogEnd
     repaired_copies: tuple[int, ...]
+    rebuilt_for: str = ""
+    """The damage for which this opening has rebuilt the log; empty if it has not."""
 
     @property
     def reports(self) -> tuple[str, ...]:
@@ -71,7 +74,16 @@ class OpenedMember(msgspec.Struct, frozen=True):
         lines = [self.end.report] if self.end.report else []
         damaged = [entry.op for entry in self.tail.damaged()]
         if damaged:
-            lines.append(f"damaged batches, to be repaired by the group: {damaged[:20]}")
+            lines.append(
+                f"{len(damaged)} damaged batches will be fetched from the other replicas:"
+                f" {_ranges(damaged)}"
+            )
+        if self.rebuilt_for:
+            lines.append(
+                f"{self.rebuilt_for}. The log was rebuilt from the batches that are still whole,"
+                f" and ends at batch {self.end.op}. Its old files are kept as damaged-*; delete"
+                " them once the replica has caught up, and check the disk"
+            )
         if self.repaired_copies:
             lines.append(
                 f"superblock: copies {list(self.repaired_copies)} were damaged or lost; rewritten"
@@ -124,6 +136,15 @@ class OpenedMember(msgspec.Struct, frozen=True):
         )
 
 
+def _ranges(ops: list[int], count_max: int = 20) -> str:
+    """Return ascending ops as text, such as "3, 7 to 9"."""
+    members = set(ops)
+    firsts = [op for op in ops if op - 1 not in members]
+    lasts = [op for op in ops if op + 1 not in members]
+    runs = [f"{a}" if a == b else f"{a} to {b}" for a, b in zip(firsts, lasts, strict=True)]
+    return ", ".join(runs[:count_max]) + (" and more" if len(runs) > count_max else "")
+
+
 def open_member(
     device: Device,
     *,
@@ -141,7 +162,9 @@ def open_member(
 
     `life` is drawn for this opening: by it the others know a copy of the directory (RM-2).
 
-    Raises `MemberBarred` where this disk must not speak for its member any more: then the
+    A member with peers opens after any damage to its log, which is rebuilt if need be (S-23).
+
+    Raises `MemberBarred` where the superblock is lost or older than the log: then the
     replica is replaced, under a new incarnation (L-1). Raises `DirectoryRefused` for what is no
     member's directory, or a later build's, and `AcknowledgedDataLost` for the damaged log of a
     group of one (S-10). Nothing but copies of the superblock is changed then.
@@ -179,12 +202,18 @@ def _open(
     stored, repaired = loaded
     _check_speaks(stored.superblock)
     ensure_first_segment(device, stored.superblock, sizes)
-    with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
-        known = stored.superblock
-        if made.op > known.checkpoint.op:
-            known = msgspec.structs.replace(known, checkpoint=made)
-        scan = MemberScan(reader.read, device.files(), known)
-        end = scan.run()
+    known = stored.superblock
+    if made.op > known.checkpoint.op:
+        known = msgspec.structs.replace(known, checkpoint=made)
+    rebuilt_for = ""
+    try:
+        scan, end = _scan(device, known, reads_ahead=reads_ahead)
+    except NeedsRebuild as damage:
+        if len(known.members) == 1:
+            raise
+        rebuilt_for = damage.reason
+        stored = rebuild_log(device, stored, known, sizes)
+        scan, end = _scan(device, stored.superblock, reads_ahead=reads_ahead)
     booted = next_boot(scan.superblock, end, scan.headers[-1].number, life)
     if len(booted.members) == 1:
         _check_alone(device, scan, end, stored.superblock)
@@ -209,7 +238,17 @@ def _open(
         # The doubt is in the superblock (S-11). What it is about must not be found again once a
         # later view has resolved it, nor lie in front of what the log has instead (S-13).
         log.submit_seal(_covered)
-    return OpenedMember(log, booted, tail, scan.commit_op, booted.ts_us, end, tuple(repaired))
+    return OpenedMember(
+        log, booted, tail, scan.commit_op, booted.ts_us, end, tuple(repaired), rebuilt_for
+    )
+
+
+def _scan(
+    device: Device, superblock: Superblock, *, reads_ahead: bool
+) -> tuple[MemberScan, LogEnd]:
+    with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
+        scan = MemberScan(reader.read, device.files(), superblock)
+        return scan, scan.run()
 
 
 def _check_speaks(superblock: Superblock) -> None:

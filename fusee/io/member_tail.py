@@ -44,6 +44,7 @@ def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
         if op < kept_op:
             entry.batch, entry.size_bytes = None, 0
         tail.append(entry)
+    tail.candidates = scan.candidates
     return tail
 
 

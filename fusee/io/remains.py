@@ -90,7 +90,7 @@ class Remains:
         if op == self.begin.op:
             return self.begin.hash
         batch = self.batch(op)
-        return self.log.damaged.get(op) if batch is None else batch.hash
+        return (self.log.damaged.get(op) or None) if batch is None else batch.hash
 
     def batch(self, op: int) -> Batch | None:
         """Return a batch, None if it cannot be read."""
@@ -150,8 +150,8 @@ def read_whole(device: Device) -> WholeLog:
 def read_remains(device: Device) -> Remains:
     """Read a member's log to its end.
 
-    Raises `DirectoryRefused` where nothing can be said of it, `AcknowledgedDataLost` where files
-    are missing, and OSError.
+    Raises `DirectoryRefused` where nothing can be said of it, `AcknowledgedDataLost` where a
+    group of one misses files, and OSError.
     """
     superblock = sb.choose(read_copies(device)).superblock
     _check_used(superblock)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import NO_HASH
+from fusee.base.limits import STOP_STEPS_BYTES
 from fusee.log.batch import HEADER_SIZE, BadBatch, decode_batch, decode_header
 from fusee.log.bracket import note_of
 from fusee.log.content import Bracket, LogContent
@@ -21,6 +22,7 @@ from fusee.log.frame import ENVELOPE_SIZE, FrameKind
 from fusee.log.superblock import BatchId, LogBase
 
 if TYPE_CHECKING:
+    from fusee.log.batch import Batch
     from fusee.log.bracket import Note
     from fusee.log.content import FramePlace, Stretch
     from fusee.log.frame import Envelope
@@ -36,6 +38,9 @@ class Assembly:
     def __init__(self, base: LogBase) -> None:
         self.content = LogContent(base)
         self.ts_us = 0
+        self.candidates: dict[BatchId, Batch] = {}
+        """Batches of brackets at ops where the log has a gap: they may fill it (H-11)."""
+        self._candidate_bytes = 0
         self.may_miss_batch = False
         """Whether a frame is missing that may have held the log's next batch."""
         self._may_miss_staged = False
@@ -87,6 +92,8 @@ class Assembly:
         before = BatchId(envelope.op - 1, batch.prev if batch else _prev_in(unit))
         if envelope.log_gen % 2 and envelope.log_gen + 1 != self.content.log_gen:
             stretch = self._bracket(envelope.log_gen, before).stretch
+            if batch is not None and self.content.log.damaged.get(batch.op) == b"":
+                self._add_candidate(batch)
         else:
             self.settle(envelope.log_gen + envelope.log_gen % 2, before)
             stretch = self.content.log
@@ -102,6 +109,11 @@ class Assembly:
             stretch.append(identity, place)
         stretch.commit_op = max(stretch.commit_op, batch.commit_op)
         self.ts_us = max(self.ts_us, batch.ts_us)
+
+    def _add_candidate(self, batch: Batch) -> None:
+        self._candidate_bytes += len(batch.data)
+        if self._candidate_bytes <= STOP_STEPS_BYTES:
+            self.candidates[BatchId(batch.op, batch.hash)] = batch
 
     def _take_seal(self, envelope: Envelope) -> None:
         head = self.content.log.head

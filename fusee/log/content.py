@@ -98,6 +98,7 @@ class Stretch:
         """Put another stretch behind the batch that it begins behind."""
         op = other.base.op
         assert self.base.op <= op <= self.head.op, "a log that does not follow this one"
+        self.name(other.base)
         del self._places[op - self.base.op :]
         self._places += other._places
         kept = {damaged: known for damaged, known in self.damaged.items() if damaged <= op}

@@ -114,7 +114,7 @@ def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
     expected_seq = _expected_seq(window, chain)
     if head.is_valid and is_older(head.seq, expected_seq):
         return Finding(1, "never written")
-    envelope = _envelope(contents[0], head, window, offset, chain) if head.is_first else None
+    envelope = checked_envelope(contents[0], head, window, offset, chain) if head.is_first else None
     if envelope is not None and not chain.is_continued_by(envelope):
         reason = "a frame of an earlier life of the file, or of a boot that crashed"
         return Finding(7, reason, disowns_last=chain.is_disowned_by(envelope, offset))
@@ -158,9 +158,13 @@ def _is_torn(tags: list[int], first_unit: int, file_key: int, expected_seq: int)
     return any(is_older(seq, newest_seq) for seq in seqs)
 
 
-def _envelope(
+def checked_envelope(
     content: bytes, tag: UnitTag, window: Window, offset: int, chain: Chain
 ) -> Envelope | None:
+    """Return the envelope in a first unit, or None if it is damaged.
+
+    Raises `DirectoryRefused` if a later build wrote it, or the superblock is older than it.
+    """
     try:
         envelope = decode_envelope(content)
     except BadFrame as bad:
@@ -232,10 +236,14 @@ def find_evidence(
 
 
 def later_envelopes(
-    read: Read, segments: Iterable[SegmentHeader], offset: int, chain: Chain
+    read: Read,
+    segments: Iterable[SegmentHeader],
+    offset: int,
+    chain: Chain,
+    search_bytes: int = SEARCH_BYTES,
 ) -> Iterator[tuple[Place, Envelope]]:
     """Yield whole envelopes behind a place that are newer than what was last accepted."""
-    left_bytes = SEARCH_BYTES
+    left_bytes = search_bytes
     for header in segments:
         window = Window(read, header)
         expected_seq = _expected_seq(window, chain)
@@ -249,7 +257,7 @@ def later_envelopes(
                 head = UnitTag(tag, (offset + start) // BLOCK_SIZE * BLOCK_UNITS, window.file_key)
                 if not (head.is_valid and head.is_first):
                     continue
-                envelope = _envelope(
+                envelope = checked_envelope(
                     bytes(data[start : start + UNIT_CONTENT]), head, window, offset + start, chain
                 )
                 if envelope is None:

@@ -1,9 +1,9 @@
 """Reading back the log of a member of a group.
 
-Alone, damage ends a log or refuses it. A member has others to ask: a batch that cannot be
-read keeps its place if its identity is known, and the scan goes on behind it (S-14). The log
-ends where nothing newer lies behind: with certainty if a unit there was never written, in
-doubt otherwise.
+Alone, damage ends a log or refuses it. A member has others to ask: batches that cannot be
+read keep their places, and the scan goes on behind them (S-14). The log ends where nothing
+newer lies behind: with certainty if a unit there was never written, in doubt otherwise.
+Where the frames do not add up to a log, `fusee.log.salvage` takes over.
 
 Nothing is written here.
 """
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.errors import DirectoryRefused
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.assembly import Assembly, Unclear
 from fusee.log.batch import BadBatch
@@ -35,6 +35,7 @@ from fusee.log.window import Window
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from fusee.log.batch import Batch
     from fusee.log.content import LogContent
     from fusee.log.damage import Finding
     from fusee.log.frame import Envelope
@@ -49,6 +50,15 @@ class MemberBarred(DirectoryRefused):
     """This disk must not speak for its member any more: the replica is to be replaced (L-1)."""
 
 
+class NeedsRebuild(MemberBarred):
+    """The log has more damage than a scan can bridge. A member with peers rebuilds it (S-23)."""
+
+    def __init__(self, message: str, reason: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
+        """The place and the kind of the damage, without advice."""
+
+
 class MemberScan:
     """One pass over the log of a member. `run` does it all."""
 
@@ -56,7 +66,12 @@ class MemberScan:
         self._read = read
         self.superblock = superblock
         """With the log view and vouch of the log in force, once `run` has returned (I-3)."""
-        self.headers = load_headers(read, files, superblock)
+        try:
+            self.headers = load_headers(read, files, superblock)
+        except AcknowledgedDataLost as lost:
+            if len(superblock.members) == 1:
+                raise
+            raise self._needs_rebuild(str(lost).split(". ")[0]) from None
         self._windows = [Window(read, header) for header in self.headers]
         self._index = 0
         self._offset = superblock.base.offset
@@ -77,9 +92,18 @@ class MemberScan:
 
     @property
     def commit_op(self) -> int:
-        """Up to here the batches themselves say that they are decided."""
+        """Up to here the batches themselves say that they are decided. Never in a gap (H-9)."""
         log = self.content.log
-        return max(log.base.op, self.superblock.checkpoint.op, min(log.commit_op, log.head.op))
+        op = max(log.base.op, self.superblock.checkpoint.op, min(log.commit_op, log.head.op))
+        while log.damaged.get(op) == b"":
+            op -= 1
+        return op
+
+    @property
+    def candidates(self) -> dict[BatchId, Batch]:
+        """Whole batches outside of the log that may be among its damaged ones (H-11)."""
+        damaged, found = self.content.log.damaged, self._assembly.candidates
+        return {one: batch for one, batch in found.items() if one.op in damaged}
 
     @property
     def current(self) -> SegmentHeader:
@@ -103,10 +127,14 @@ class MemberScan:
                 " build; open the directory with that one."
             ) from None
         except Unclear as unclear:
-            raise self._refusal(
-                f"{unclear}. More of this log is damaged than its frames can say, and what it"
-                " acknowledged is not known any more"
-            ) from None
+            place = f"{self.current.file}, byte {self._offset}"
+            raise self._needs_rebuild(f"{place}: {unclear}") from None
+
+    def _needs_rebuild(self, reason: str) -> NeedsRebuild:
+        advice = "Start the replica: it rebuilds its log and fetches the rest from the others."
+        if len(self.superblock.members) == 1:
+            advice = "This group has one replica. Restore this directory from a backup."
+        return NeedsRebuild(f"{reason}. The log is damaged; nothing was changed. {advice}", reason)
 
     def _refusal(self, reason: str) -> MemberBarred:
         place = f"{self.current.file}, byte {self._offset}"
@@ -223,6 +251,11 @@ class MemberScan:
         """Go on at a later frame, whoever came before it."""
         chain = self._chain
         if envelope.kind == FrameKind.BATCH and envelope.log_gen % 2 == 0:
+            settled_op = max(self.content.log.head.op, self.superblock.checkpoint.op)
+            is_older = envelope.accept_view < self.superblock.log_view
+            if is_older and not begins_write(envelope) and envelope.op > settled_op + 2:
+                # It may be left of a write that was cut off, and a later view began without it.
+                raise Unclear(f"nothing shows that op {envelope.op} is of this log")
             # It may be a copy of the first that is lost, and only the next frame says so (S-15).
             segments = self.headers[self._index :]
             lost = count_lost(self._read, segments, self._offset, chain.local_seq, place)
@@ -239,10 +272,10 @@ class MemberScan:
         content, chain = self.content, self._chain
         self._take_promises()
         checkpoint = self.superblock.checkpoint
+        content.log.name(checkpoint.at)
         content.log.cover(checkpoint.op)
-        unnamed = [op for op, known in content.log.damaged.items() if not known]
-        if unnamed:
-            raise Unclear(f"which batch op {unnamed[0]} was cannot be told")
+        if not finding.has_older_unit and self._has_distant_frame(index, offset):
+            raise Unclear("frames lie behind more damage than a scan searches through")
         found = self.headers[index]
         is_certain = finding.has_older_unit and not self._assembly.may_miss_batch
         is_certain = is_certain and self._gap_op <= content.log.head.op
@@ -272,6 +305,13 @@ class MemberScan:
         )
         self._check_vouch(end)
         return end
+
+    def _has_distant_frame(self, index: int, offset: int) -> bool:
+        """Return whether any frame of the log lies behind a place, however far (S-12)."""
+        segments = self.headers[index:]
+        all_bytes = sum(header.size_bytes for header in segments)
+        found = later_envelopes(self._read, segments, offset + BLOCK_SIZE, self._chain, all_bytes)
+        return any(not is_given_up(envelope, self.superblock) for _, envelope in found)
 
     def _last_op_hidden(self) -> int:
         index, offset, local_seq = self._known_to

@@ -269,7 +269,24 @@ def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> li
     return [_load_header(read, number, superblock) for number in numbers]
 
 
+def load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader | None:
+    """Return the header of a segment, or None if both copies are damaged.
+
+    Raises `DirectoryRefused` for a file of another directory or of a later build.
+    """
+    try:
+        return _read_header(read, number, superblock)
+    except AcknowledgedDataLost:
+        return None
+
+
 def _load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader:
+    header = _read_header(read, number, superblock)
+    _check_whole(read, header)
+    return header
+
+
+def _read_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader:
     name = segment_name(number)
     blocks: list[bytes | None] = [
         read_blocks(read, name, copy * BLOCK_SIZE, BLOCK_SIZE) for copy in range(HEADER_COPIES)
@@ -293,7 +310,6 @@ def _load_header(read: Read, number: int, superblock: Superblock) -> SegmentHead
             f"{name}: the file belongs to another place or directory (it says segment"
             f" {header.number}). Put back the right file."
         )
-    _check_whole(read, header)
     return header
 
 

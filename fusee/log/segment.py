@@ -114,6 +114,11 @@ def spare_name(number: int) -> str:
     return f"{_SPARE}{number:0{_NUMBER_DIGITS}d}"
 
 
+def damaged_name(number: int) -> str:
+    """Return the name under which a file of a log that was rebuilt is kept for operators."""
+    return f"damaged-{number:0{_NUMBER_DIGITS}d}"
+
+
 def _number_of(name: str, prefix: str) -> int | None:
     digits = name.removeprefix(prefix)
     if digits == name or len(digits) != _NUMBER_DIGITS or not digits.isascii():

@@ -36,6 +36,7 @@ _HALF: Final = 1 << 38
 _CHECK_MASK: Final = (1 << 24) - 1
 _U64: Final = (1 << 64) - 1
 _MULTIPLIER: Final = 0x9E3779B97F4A7C15
+_INVERSE: Final = pow(_MULTIPLIER, -1, 1 << 64)
 
 FIRST_MARK: Final = 0xC3A5_5A
 """XORed into the check of a frame's first unit."""
@@ -63,6 +64,15 @@ def tag_base(local_seq: int, file_key: int) -> int:
     """Return the part of a frame's tags that does not depend on the unit."""
     seq = local_seq & SEQ_MASK
     return seq << 25 | ((seq ^ file_key) * _MULTIPLIER & _U64) >> 40
+
+
+def fitting_key(tag: int, unit: int) -> int:
+    """Return a file key under which `tag` is valid for a unit that is neither first nor last.
+
+    It is not the file's own key: it fits only the tags of the same local_seq.
+    """
+    check = (tag ^ mix(unit)) & _CHECK_MASK
+    return tag >> 25 ^ (check << 40) * _INVERSE & _U64
 
 
 def tag_units(units: bytearray, offset: int, base: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.vr.gaps import use_candidates
 from fusee.vr.mending import missed
 from fusee.vr.messages import GetBatches, GetLog
 
@@ -30,6 +31,8 @@ def ask(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     if not state.is_primary:
         ask_behind(state, state.tail.head, ready)
+    if state.tail.candidates:
+        use_candidates(state, ready)
     damaged = missed(state)
     if damaged:
         wanted = tuple(damaged[:BATCHES_PER_MESSAGE_MAX])

@@ -130,7 +130,9 @@ def learn(state: ReplicaState, commit: BatchId) -> None:
     assert state.log_view == state.view
     if commit.op <= state.head_op:
         mine = state.tail.hash_at(commit.op)
-        if mine is not None and mine != commit.hash:
+        if mine is None:
+            return  # The tail has forgotten it, or it lies in a gap, where no commit position may.
+        if mine != commit.hash:
             raise Diverged(commit.op, "the primary of this view has decided another batch")
     op = min(commit.op, state.head_op)
     if op > state.commit_op:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import BatchId
-from fusee.vr import donating, staging, writing
+from fusee.vr import donating, gaps, staging, writing
 from fusee.vr.asking import BATCHES_PER_MESSAGE_MAX, ask
 from fusee.vr.backup import decoded, learn, take
 from fusee.vr.messages import Batches, LogRange
@@ -119,7 +119,9 @@ def on_get_batches(state: ReplicaState, slot: int, message: GetBatches, ready: R
     older: list[BatchId] = []
     for wanted in message.wanted[:BATCHES_PER_MESSAGE_MAX]:
         entry = state.tail.get(wanted.op)
-        if wanted.op <= state.tail.base.op or (entry is not None and entry.is_on_disk_only):
+        if wanted in state.tail.candidates:
+            found.append(state.tail.candidates[wanted])
+        elif wanted.op <= state.tail.base.op or (entry is not None and entry.is_on_disk_only):
             older.append(wanted)
         elif entry is not None and entry.hash == wanted.hash and entry.batch is not None:
             found.append(entry.batch)
@@ -144,5 +146,9 @@ def on_batches(state: ReplicaState, message: Batches, ready: Ready) -> bool:
             job.bodies[identity] = batch
             state.may_ask_ns = 0  # There is progress: go on at once.
             has_come = True
+        before = state.tail.get(batch.op - 1)
+        unnamed = before if before is not None and not before.hash else None
         writing.repair(state, batch, ready)
+        if unnamed is not None and unnamed.hash:
+            gaps.ask_for_next(state, unnamed.op, ready)
     return has_come

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.vr import backoff, installing
+from fusee.vr import backoff, gaps, installing
 from fusee.vr.asking import ask
 from fusee.vr.deciding import beat
 from fusee.vr.leaving import patience_ns, silence_ns, would_leave
@@ -129,6 +129,7 @@ def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         installing.go_on(state, now_ns, ready)
         return
     report(state, now_ns, ready)
+    gaps.ask_for_undecided(state, ready)
     if state.is_primary:
         if state.job is None:
             try_choose(state, now_ns, ready)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber, View
 from fusee.log.superblock import BatchId
-from fusee.vr import checkpoints, ending, jumping, staging
+from fusee.vr import checkpoints, ending, gaps, jumping, staging
 from fusee.vr.asking import BATCHES_PER_MESSAGE_MAX, may_ask
 from fusee.vr.backup import acknowledge
 from fusee.vr.choice import Diverged
@@ -191,6 +191,8 @@ def start_others(state: ReplicaState, slots: Iterable[int], ready: Ready) -> Non
     assert may_vouch(state)
     window_op = state.head_op - state.limits.window_batches
     base_op = max(state.tail.base.op, min(state.commit_op, window_op))
+    # Links are hashes, so they begin behind the last gap. A primary's gaps are all decided.
+    base_op = max([base_op, *(entry.op + 1 for entry in state.tail.damaged() if not entry.hash)])
     message = StartView(
         epoch=state.epoch,
         view=state.view,
@@ -225,7 +227,8 @@ def on_start_view(
     ids = [message.base, *(BatchId(link.op, link.hash) for link in message.links)]
     if ids[-1].op < state.commit_op:
         raise Diverged(state.commit_op, "a new view drops a batch that is decided here")
-    if ids[0].op > state.commit_op and not state.tail.holds(ids[0]):
+    has_gap = 0 < gaps.first_undecided_op(state) < ids[0].op
+    if has_gap or (ids[0].op > state.commit_op and not state.tail.holds(ids[0])):
         undecided = [link for link in ids if link.op > message.commit.op]
         staging.begin(state, undecided, message.commit, message.start, now_ns)
         return

@@ -35,7 +35,7 @@ def missed(state: ReplicaState) -> list[BatchId]:
     """Return the batches whose bodies are to be had from others. What a checkpoint has is not."""
     covered_op = state.checkpoints.own.op
     state.lost = {op: known for op, known in state.lost.items() if op > covered_op}
-    damaged = [BatchId(entry.op, entry.hash) for entry in state.tail.damaged()]
+    damaged = [BatchId(entry.op, entry.hash) for entry in state.tail.damaged() if entry.hash]
     return damaged + [BatchId(op, known) for op, known in state.lost.items()]
 
 

@@ -170,6 +170,8 @@ class Reminder(Message, frozen=True, tag=13):
     remembered: tuple[Remembered, ...]
     backoff_ns: int = 0
     """The sender's back-off (N-14)."""
+    head_op: int = -1
+    """The last op that the sender has ordered as the primary of `view` (H-12); -1 from others."""
 
 
 class Introduction(Message, frozen=True, tag=14):

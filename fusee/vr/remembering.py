@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.base.format_levels import FormatLevel
 from fusee.log.superblock import Remembered
 from fusee.vr import announcements, backoff
 from fusee.vr.messages import Introduction, Reminder
@@ -154,7 +155,9 @@ def remind(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
     """Tell others what this replica remembers, of them and of everybody."""
     gather(state)
     rows = tuple(state.remembered.values())
-    message = Reminder(state.epoch, state.saved_view, rows, state.backoff.timeout_ns)
+    tells_head = state.table.format_level >= FormatLevel.PRIMARY_HEAD
+    head_op = state.head_op if tells_head and state.is_normal and state.is_primary else -1
+    message = Reminder(state.epoch, state.saved_view, rows, state.backoff.timeout_ns, head_op)
     ready.messages += [(slot, message) for slot in slots]
 
 
@@ -165,7 +168,28 @@ def on_reminder(state: ReplicaState, slot: int, message: Reminder, ready: Ready)
     """
     hear(state, message.remembered)
     backoff.adopt(state, message.backoff_ns)
+    _limit_doubt(state, message, ready)
     ready.messages.append((slot, _introduction(state, "")))
+
+
+def _limit_doubt(state: ReplicaState, message: Reminder, ready: Ready) -> None:
+    """No earlier process of this member has acknowledged more than the primary had ordered (H-12).
+
+    A heartbeat names the head too, but may be older than the last ack. A Reminder is not: it is
+    made for a connection to this process.
+    """
+    unknown, head_op = state.unknown, message.head_op
+    if unknown is None or not 0 <= head_op < unknown.last_op:
+        return
+    if (message.epoch, message.view) != (state.epoch, state.log_view):
+        return
+    if head_op < unknown.op or head_op <= state.durable_op:
+        state.unknown, state.unknown_op_max = None, 0
+    else:
+        state.unknown = replace(unknown, op_max=head_op if head_op > unknown.op else 0)
+        state.unknown_op_max = head_op
+    state.has_more_to_save = True
+    save(state, ready)
 
 
 def _introduction(state: ReplicaState, fault: str) -> Introduction:

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 class Entry(msgspec.Struct, gc=False):
-    """One op. `batch` is None where the body is damaged or no longer kept in memory."""
+    """One op. `batch` is None where the body is damaged or no longer kept in memory.
+
+    In a gap (`fusee.vr.gaps`) `hash` is empty, and so is `prev` of the entry after it.
+    """
 
     op: int
     hash: bytes
@@ -50,7 +53,7 @@ def entry_of(batch: Batch, place: Place) -> Entry:
 class LogTail:
     """The entries above `base`, dense and chained."""
 
-    __slots__ = ("_damaged", "_entries", "base", "head", "size_bytes")
+    __slots__ = ("_damaged", "_entries", "base", "candidates", "head", "size_bytes")
 
     def __init__(self, base: BatchId = NOTHING, entries: Sequence[Entry] = ()) -> None:
         self.base = base
@@ -59,6 +62,8 @@ class LogTail:
         self._entries = list(entries)
         self.size_bytes = 0
         """Of all bodies in memory."""
+        self.candidates: dict[BatchId, Batch] = {}
+        """Whole batches on this disk that may turn out to fill a gap (H-11)."""
         self._look_through()
         self.check()
 
@@ -75,7 +80,7 @@ class LogTail:
     def hash_at(self, op: int) -> bytes | None:
         """Return the hash at an op; None where this log says nothing, or no longer (C-10)."""
         if self.base.op < op <= self.head.op:
-            return self._entries[op - self.base.op - 1].hash
+            return self._entries[op - self.base.op - 1].hash or None
         return self.base.hash if op == self.base.op else None
 
     def id_at(self, op: int) -> BatchId:
@@ -154,10 +159,20 @@ class LogTail:
         last = self._entries[-1] if self._entries else self.base
         self.head = BatchId(last.op, last.hash)
         self._damaged = [entry for entry in self._entries if entry.place is Place.DAMAGED]
+        if not self._damaged:
+            self.candidates.clear()
         self.size_bytes = sum(entry.size_bytes for entry in self._entries)
 
+    def name(self, batch: BatchId) -> None:
+        """Learn which batch an op is, if it lies in a gap."""
+        entry = self.get(batch.op)
+        if entry is not None and not entry.hash:
+            entry.hash = batch.hash
+            self._entries[batch.op - self.base.op].prev = batch.hash
+
     def mend(self, entry: Entry, batch: Batch) -> None:
-        """A damaged entry has its body again."""
+        """A damaged entry has its body again, which names the batch before it (H-9)."""
+        self.name(BatchId(batch.op - 1, batch.prev))
         self.size_bytes += len(batch.data) - entry.size_bytes
         entry.batch, entry.size_bytes = batch, len(batch.data)
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import View
-from fusee.vr import backoff, clocks, installing, remembering, staging
+from fusee.vr import backoff, clocks, gaps, installing, remembering, staging
 from fusee.vr.choice import Chosen, Undecided, choose, opinion_of
 from fusee.vr.deciding import set_commit
 from fusee.vr.messages import NOTHING, DoViewChange
@@ -105,16 +105,23 @@ def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
             clock_us=clock_us,
         )
     unknown = state.unknown  # V-9: who is in doubt takes part, and abstains.
+    head_op: int = state.head_op
+    unknown_op, unknown_op_max = (unknown.op, state.unknown_op_max) if unknown else (0, 0)
+    if gap_op := gaps.first_undecided_op(state):
+        # H-10: report the log up to the gap, and abstain on the rest until the gap is filled.
+        unknown_op, unknown_op_max = min(unknown_op or gap_op, gap_op), max(unknown_op_max, head_op)
+        head_op = gap_op - 1
+    entries = state.tail.after(state.commit_op)[: head_op - state.commit_op]
     return DoViewChange(
         epoch=state.epoch,
         view=state.view,
         log_view=state.log_view,
         vouch=state.vouch,
         commit=state.commit,
-        head_op=state.head_op,
-        unknown_op=unknown.op if unknown else 0,
-        unknown_op_max=state.unknown_op_max if unknown else 0,
-        suffix=tuple(entry.held() for entry in state.tail.after(state.commit_op)),
+        head_op=head_op,
+        unknown_op=unknown_op,
+        unknown_op_max=unknown_op_max,
+        suffix=tuple(entry.held() for entry in entries),
         remembered=remembered,
         clock_us=clock_us,
     )

@@ -15,6 +15,7 @@ from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.log.batch import DATA
 from fusee.log.superblock import BatchId
 from fusee.vr import ending
+from fusee.vr.choice import Diverged
 from fusee.vr.messages import Place
 from fusee.vr.ready import Rewrite, Write
 from fusee.vr.tail import Entry
@@ -96,6 +97,8 @@ def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     """Write the body of a damaged batch again (H-1); another one of its op is ignored (H-4)."""
     entry = state.tail.get(batch.op)
     if entry is not None and entry.hash == batch.hash and entry.place is Place.DAMAGED:
+        if entry.prev not in (b"", batch.prev):
+            raise Diverged(batch.op, "a repaired batch does not follow the one before it (H-9)")
         state.tail.mend(entry, batch)
         state.head_ts_us = max(state.head_ts_us, batch.ts_us)
         ending.note(state, batch)

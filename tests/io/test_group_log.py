@@ -155,8 +155,9 @@ def test_a_segment_that_holds_frames_is_missed():
     log.write(20, size=3_000)
     assert log.log.superblock.segment_max > 1
     del log.device.content[log.log.file]
-    with pytest.raises(MemberBarred, match="the file is missing"):
-        MemberLog(log.device)
+    opened = MemberLog(log.device).opened
+    assert "the file is missing" in opened.rebuilt_for
+    assert opened.superblock.unknown.last_op >= 20
 
 
 def test_a_segment_made_ahead_is_noted_and_used():
@@ -341,21 +342,6 @@ def test_a_doubt_that_a_later_view_has_resolved_does_not_come_back():
     found = damaged((log := MemberLog(member_device())), log.write(3)[-1].op)
     found.promise(2, 2, found.log.head)
     assert found.again().opened.superblock.unknown is None
-
-
-def test_more_damage_than_the_frames_around_it_can_name_is_refused():
-    log = MemberLog(member_device())
-    log.write(6)
-    log = MemberLog(log.device)
-    first, second = (log.log._content.log.place_of(op) for op in (3, 4))
-    assert first is not None
-    assert second is not None
-    for place in (first, second):
-        log.device.garble(f"segment-{place.segment:012d}", place.offset)
-    before = log.device.copy().content
-    with pytest.raises(MemberBarred, match="Replace the replica"):
-        MemberLog(log.device)
-    assert log.device.content == before
 
 
 def test_what_others_ask_for_is_answered_from_the_disk_or_not_at_all():

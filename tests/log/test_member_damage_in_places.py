@@ -1,19 +1,17 @@
-"""Damage in several frames of a member's log, whatever its history: the true log, or none."""
+"""Damage in several frames of a member's log, whatever its history: never another log."""
 
 from __future__ import annotations
 
-from itertools import combinations, pairwise
+from itertools import combinations
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.io.member import MemberBarred
-from fusee.log.frame import FrameKind
-from fusee.log.segment import SegmentSizes
+from fusee.log.segment import SegmentSizes, segment_name
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, Rewrite, Write
-from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
+from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device, undecided
 from tests.support.ram_device import BLOCK_SIZE
 
 ENVELOPE, BODY = 0, 2
@@ -43,9 +41,9 @@ def lived(history: list[tuple[str, int, int]]) -> MemberLog:
     for view, (event, dropped, count) in enumerate(history, 1):
         kept = log.batches[: max(0, log.log.head.op - dropped)]
         base = id_of(kept[-1]) if kept else BatchId()
-        new = chain(base, count, mark=view)
+        new = undecided(base, count, view)
         if event == "write":
-            log.write(count)
+            log.write_undecided(count)
         elif event == "seal":
             log.seal()
         elif event == "mend":
@@ -63,41 +61,40 @@ def lived(history: list[tuple[str, int, int]]) -> MemberLog:
     return log
 
 
-def reopened(log: MemberLog, damage: dict[int, int]) -> MemberLog | None:
-    """Open a copy with a unit of these frames garbled; None if that bars the member."""
+def reopened(log: MemberLog, damage: dict[int, int]) -> MemberLog:
+    """Open a copy with a unit of these frames garbled."""
     device = log.device.copy()
     found = list(frames(device))
     for number, unit in damage.items():
         garble(device, found[number], unit)
-    try:
-        return MemberLog(device)
-    except MemberBarred:
-        return None
+    return MemberLog(device)
 
 
 def names(log: MemberLog) -> list[BatchId]:
     return [BatchId(op, digest) for op, digest, _ in log.held]
 
 
-def may_bar(log: MemberLog, damage: dict[int, int]) -> bool:
-    """Whether two frames in a row have lost their envelopes, or both ends of a bracket."""
-    lost = sorted(number for number, unit in damage.items() if unit == ENVELOPE)
-    found = list(frames(log.device))
-    begun = {found[n].log_gen + 1 for n in lost if found[n].kind == FrameKind.INST_BEGIN}
-    ended = {found[n].log_gen for n in lost if found[n].kind == FrameKind.INST_COMMIT}
-    return bool(begun & ended) or any(second == first + 1 for first, second in pairwise(lost))
+def is_start_of(life: MemberLog, whole: list[BatchId]) -> bool:
+    """Whether every hash that the log knows is the true one. In a gap it knows none."""
+    held = names(life)
+    return len(held) <= len(whole) and all(one in whole for one in held if one.hash)
 
 
 def check(log: MemberLog, damage: dict[int, int]) -> None:
-    opened = reopened(log, damage)
-    if opened is None:
-        assert may_bar(log, damage), damage
-    else:
-        assert names(opened) == [id_of(batch) for batch in log.batches], damage
+    opened, whole = reopened(log, damage), [id_of(batch) for batch in log.batches]
+    assert is_start_of(opened, whole), damage
+    assert opened.log.head == whole[-1], damage
+    places = list(frames(log.device))
+    hit = {(places[number].file, places[number].offset) for number in damage}
+    readable = {op for op, _, is_whole in opened.held if is_whole}
+    for batch in whole:
+        place = log.log._content.log.place_of(batch.op)
+        if (segment_name(place.segment), place.offset) not in hit:
+            assert batch.op in readable or batch in opened.opened.tail.candidates, damage
 
 
 @given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
-def test_damage_makes_no_other_log_and_bars_only_where_nothing_tells_what_was_lost(history, random):
+def test_damage_makes_no_other_log_and_costs_no_batch_that_is_whole(history, random):
     log = lived([("write", 0, 2), *history, ("write", 0, 1)])
     count = len(list(frames(log.device))) - 1
     for places in [2, 3, 4] * 10:
@@ -120,10 +117,10 @@ def test_what_damage_at_the_end_takes_is_in_doubt_and_stays_so(history, random):
     for places in [1, 2, 3, 4] * 5:
         damage = {random.choice(last): random.choice([ENVELOPE, BODY]) for _ in range(places)}
         opened = reopened(log, damage)
-        for life in () if opened is None else (opened, opened.again()):
+        for life in (opened, opened.again()):
             held, doubt = names(life), life.opened.superblock.unknown
-            assert held == whole[: len(held)], damage
-            assert held == whole or (doubt and doubt.last_op >= len(whole)), damage
+            assert is_start_of(life, whole), damage
+            assert len(held) == len(whole) or (doubt and doubt.last_op >= len(whole)), damage
 
 
 @pytest.mark.parametrize("size", [100, 9_000])
@@ -135,7 +132,6 @@ def test_a_doubt_is_about_the_batches_that_lay_in_the_damage_and_no_more(count, 
 
     opened = reopened(log, dict.fromkeys(range(8 - count, 8), ENVELOPE))
 
-    assert opened is not None
     doubt = opened.opened.superblock.unknown
     assert doubt is not None
     assert (doubt.op, doubt.last_op) == (9 - count, 8)
@@ -179,19 +175,23 @@ def test_damage_does_not_bring_back_a_write_that_a_later_view_began_without(
         assert doubt.op == 3
 
 
-def test_a_log_that_has_another_batch_than_its_vouch_bars_the_member():
+@pytest.mark.parametrize("size", [100, 9_000])
+def test_what_is_left_of_a_write_that_was_cut_off_does_not_fill_a_gap(size):
     log = MemberLog(member_device(), sizes=ROOMY)
     log.write(2)
-    (first,) = chain(log.log.head, 1, 9_000, mark=1)
-    place = cut_off(log, Write((first, *chain(id_of(first), 2)), 0, 2), 0)
+    first = undecided(log.log.head, 2, 0, size=5_000)
+    place = cut_off(log, Write((*first, *undecided(id_of(first[1]), 2, 0, size)), 0, 2), 0)
     log = MemberLog(log.device)
     log.promise(1, 1, log.log.head)
-    log.write(3)
+    log.write_undecided(4)
     log.promise(2, 2, log.log.head)
-    log.device.garble(*place, 3 * BLOCK_SIZE)
+    whole = [id_of(batch) for batch in log.batches]
+    log.device.garble(*place, 4 * BLOCK_SIZE)
 
-    with pytest.raises(MemberBarred, match="op 5 is of an older view"):
-        log.again()
+    opened = log.again()
+
+    assert is_start_of(opened, whole)
+    assert opened.log.head == log.log.head
 
 
 @pytest.mark.parametrize("is_seal_garbled", [False, True])
@@ -206,7 +206,6 @@ def test_a_copy_without_its_seal_does_not_end_the_log_before_what_is_lost(is_sea
 
     opened = reopened(log, dict.fromkeys([2, 3, 4], ENVELOPE))
 
-    assert opened is not None
     for life in (opened, opened.again()):
         doubt = life.opened.superblock.unknown
         assert doubt is not None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-from fusee.io.member import MemberBarred
 from fusee.log.tags import BLOCK_UNITS
 from tests.support.damage import Written, lost
 from tests.support.members import MemberLog, member_device
@@ -27,16 +26,20 @@ def test_a_lone_log_does_not_end_at_a_frame_that_came_back():
 @pytest.mark.parametrize("is_damaged", [False, True])
 def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back(is_damaged: bool):
     device = member_device()
-    MemberLog(device).write(3)
+    batches = MemberLog(device).write(3)
     file, offset, _ = device.writes[-1]
     block = slice(offset, offset + BLOCK_SIZE)
     given_up = bytes(device.content[file][block])
     device.garble(file, offset)
-    MemberLog(device).write(size=200)
+    second = MemberLog(device)
+    second.append(batches[2:])
+    batches += second.write()
 
     device.content[file][block] = given_up
     if is_damaged:
         device.garble(file, block.stop + UNIT_SIZE)
 
-    with pytest.raises(MemberBarred, match="another frame"):
-        MemberLog(device)
+    log = MemberLog(device)
+
+    assert "another frame" in log.opened.rebuilt_for
+    assert log.batches == batches

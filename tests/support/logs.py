@@ -16,15 +16,22 @@ SMALL = SegmentSizes(first_bytes=32 * 1024, next_bytes=64 * 1024)
 NEW = NewGroup(group_id=GROUP, incarnation=INCARNATION)
 
 
-def next_batch(op: int, prev: bytes, size: int = 100, ts_us: int = 0) -> Batch:
+def next_batch(
+    op: int,
+    prev: bytes,
+    size: int = 100,
+    ts_us: int = 0,
+    view: int = 0,
+    commit_op: int | None = None,
+) -> Batch:
     content = (op % 2**32).to_bytes(4, "little") + bytes(i * op & 0xFF for i in range(size))
     return build_batch(
         group_id=GROUP,
         epoch=1,
-        view=0,
+        view=view,
         op=op,
         prev=prev,
-        commit_op=op - 1,
+        commit_op=op - 1 if commit_op is None else commit_op,
         ts_us=ts_us or op * 1000,
         sections=[(op % 64, content)],
         group_count=1,

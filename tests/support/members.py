@@ -41,6 +41,15 @@ def chain(after: BatchId, count: int, size: int = 100, mark: int = 0) -> list[Ba
     return batches
 
 
+def undecided(after: BatchId, count: int, view: int, size: int = 100) -> list[Batch]:
+    """Batches that a view has ordered, and that any later view may drop."""
+    batches: list[Batch] = []
+    for _ in range(count):
+        batches.append(next_batch(after.op + 1, after.hash, size, view=view, commit_op=0))
+        after = id_of(batches[-1])
+    return batches
+
+
 class MemberLog:
     """An open log; every duty is durable when its call returns."""
 
@@ -62,7 +71,12 @@ class MemberLog:
         self.do(Save(view, log_view, vouch, unknown))
 
     def write(self, count: int = 1, size: int = 100) -> list[Batch]:
-        batches = chain(self.log.head, count, size)
+        return self.append(chain(self.log.head, count, size))
+
+    def write_undecided(self, count: int = 1, size: int = 100) -> list[Batch]:
+        return self.append(undecided(self.log.head, count, self.log.superblock.log_view, size))
+
+    def append(self, batches: list[Batch]) -> list[Batch]:
         for batch in batches:
             self.do(Write((batch,), 0, batch.op - 1))
         return batches

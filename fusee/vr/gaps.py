@@ -1,0 +1,63 @@
+"""Fill gaps: runs of damaged batches of which only the last one is known by its hash (H-9 to H-11).
+
+    batch 7 | 8? | 9? | 10, hash h | batch 11        fetch 10 by h; it names 9; fetch 9; ...
+
+Each batch proves the hash of the one before it, so a gap closes from its end, and every batch is
+verified against this log's own chain (H-4). Any member may answer, in any status. Therefore members
+with gaps in different places repair each other even when no view can begin.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.log.superblock import BatchId
+from fusee.vr import writing
+from fusee.vr.messages import GetBatches
+
+if TYPE_CHECKING:
+    from fusee.vr.ready import Ready
+    from fusee.vr.state import ReplicaState
+
+REWRITES_MAX: Final = 32
+"""With this many repairs waiting for the disk, the next batch of a gap waits for a timer."""
+
+
+def first_undecided_op(state: ReplicaState) -> int:
+    """Return the first op above the commit position whose hash is unknown, or 0 if none is."""
+    return next((entry.op for entry in state.tail.after(state.commit_op) if not entry.hash), 0)
+
+
+def ask_for_next(state: ReplicaState, op: int, ready: Ready) -> None:
+    """The batch after `op` has just named it: fetch it without waiting for a timer.
+
+    A view change waits for rewrites (V-3), so it does not start any for decided batches (H-7).
+    """
+    use_candidates(state, ready)
+    is_urgent = state.is_normal or op > state.commit_op
+    if is_urgent and len(state.rewriting) < REWRITES_MAX:
+        _ask(state, [state.tail.id_at(op)], ready)
+
+
+def ask_for_undecided(state: ReplicaState, ready: Ready) -> None:
+    """During a view change, work on the gaps that keep this member from reporting all its log."""
+    if not first_undecided_op(state):
+        return
+    use_candidates(state, ready)
+    entries = state.tail.after(state.commit_op)
+    ends = [BatchId(entry.op, entry.hash) for entry in entries if entry.hash and not entry.prev]
+    if ends:
+        _ask(state, ends[:REWRITES_MAX], ready)
+
+
+def use_candidates(state: ReplicaState, ready: Ready) -> None:
+    """Repair from this disk's own candidates whatever the chain has named by now (H-11)."""
+    tail = state.tail
+    for identity in sorted(tail.candidates, key=lambda one: one.op, reverse=True):
+        if tail.hash_at(identity.op) is not None:
+            writing.repair(state, tail.candidates.pop(identity), ready)
+
+
+def _ask(state: ReplicaState, wanted: list[BatchId], ready: Ready) -> None:
+    question = GetBatches(epoch=state.epoch, view=state.saved_view, wanted=tuple(wanted))
+    ready.messages += [(slot, question) for slot in state.listeners]
