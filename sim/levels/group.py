@@ -2,18 +2,23 @@
 
 Power is lost inside any call of a duty or an opening; the damage is done to 512-byte units.
 Beside every log stands the disk that the protocol level models, and the two must agree.
+In one seed of four, outages damage the logs of several members anywhere, and they repair them.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.seeds import stream
 from sim.levels import protocol
 from sim.levels.protocol import Options, outcome_of
-from sim.protocol.logged_disk import LoggedDisk
-from sim.protocol.plan import FAMILIES, draw_plan
+from sim.log_damage import LOG_DAMAGE_MARKS
+from sim.protocol.outage import Outage
+from sim.protocol.plan import FAMILIES as FAULTS
+from sim.protocol.plan import draw_plan
 from sim.protocol.platters import Platters, check_superblock
+from sim.protocol.repairable_disk import RepairableDisk
 from sim.protocol.world import FAULTS_END_NS, PEACE_NS, World
 
 if TYPE_CHECKING:
@@ -23,21 +28,30 @@ if TYPE_CHECKING:
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]
 
 NAME: Final = "group"
+FAMILIES: Final = (*FAULTS, "log-damage")
+_LOG_DAMAGE_SHARE: Final = 0.25
 WORK: Final = {"decided": 10, "messages": 300, "reads": 5, "trials": 1}
 _NOT_HERE: Final = ("beyond:", "members:", "set-back:", "upgrade:")
-MARKS: Final = (*(m for m in protocol.MARKS if not m.startswith(_NOT_HERE)), "rot:superblock")
+MARKS: Final = (
+    *(m for m in protocol.MARKS if not m.startswith(_NOT_HERE)),
+    "rot:superblock",
+    *LOG_DAMAGE_MARKS,
+    *(f"log-damage:{what}" for what in ("candidate", "gap", "on-all", "rebuilt", "undecided")),
+)
 
 
 class GroupWorld(World):
     """A world whose members have real logs."""
 
-    def __init__(self, seed: int, plan: Plan) -> None:
+    def __init__(self, seed: int, plan: Plan, *, has_outages: bool = False) -> None:
         self._disks = [
-            LoggedDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
+            RepairableDisk(slot, plan.members, plan.kept, stream(seed, f"log {slot}"))
             for slot in range(plan.members)
         ]
         super().__init__(seed, plan, self._disks.__getitem__)
         self._platters = Platters(self, self._disks, seed)
+        if has_outages:
+            self._beyond = Outage(self, seed, self._disks)
 
     def run(self) -> None:
         """Let the group come together, with all copies of its superblocks."""
@@ -58,4 +72,13 @@ class GroupWorld(World):
 
 def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
-    return outcome_of(seed, GroupWorld(seed, draw_plan(seed, options.without)))
+    if "log-damage" in options.without or not has_outages(seed):
+        return outcome_of(seed, GroupWorld(seed, draw_plan(seed, options.without)))
+    # Outages keep track of which batches survive, so they are the only damage in their seeds.
+    plan = replace(draw_plan(seed, options.without | {"rot", "garbage"}), away=0)
+    return outcome_of(seed, GroupWorld(seed, plan, has_outages=True))
+
+
+def has_outages(seed: int) -> bool:
+    """Return whether a seed damages logs anywhere."""
+    return stream(seed, "has outages").random() < _LOG_DAMAGE_SHARE

@@ -224,7 +224,7 @@ class Checkers:
 def _batch_at(member: Member, op: int) -> tuple[bytes, bytes]:
     """Return hash and predecessor of a batch in a member's log, in memory or on its disk."""
     entry = member.state.tail.get(op)
-    if entry is not None:
+    if entry is not None and entry.hash and entry.prev:  # Else it lies in a gap.
         return entry.hash, entry.prev
     batch = member.disk.frames[op - 1].batch
     return batch.hash, batch.prev

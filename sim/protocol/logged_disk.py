@@ -89,10 +89,16 @@ class LoggedDisk(MemberDisk):
         head_op = self._log.head.op
         self.frames = [Frame(batch) for batch in self._log.batches(1, head_op, 1 << 30)]
 
-    def _open(self, platters: Disk, crash: Random | None = None, life: bytes = b"") -> None:
+    def _open(
+        self,
+        platters: Disk,
+        crash: Random | None = None,
+        life: bytes = b"",
+        calls_max: int = CALLS_MAX,
+    ) -> None:
         self._device = SimDevice(platters)
         if crash is not None:
-            self._device.crash_after(crash.randrange(CALLS_MAX), crash)
+            self._device.crash_after(crash.randrange(calls_max), crash)
         self._opened = open_member(
             self._device,
             submitter=InlineSubmitter(self._device),
