@@ -125,11 +125,11 @@ def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if now_ns - state.view_since_ns > patience_ns(state) and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
         return
+    gaps.ask_for_undecided(state, ready)
     if state.job is not None:
         installing.go_on(state, now_ns, ready)
         return
     report(state, now_ns, ready)
-    gaps.ask_for_undecided(state, ready)
     if state.is_primary:
         if state.job is None:
             try_choose(state, now_ns, ready)
