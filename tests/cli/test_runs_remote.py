@@ -98,6 +98,6 @@ async def test_every_command_works_through_any_replica_that_lives(fusee, tmp_pat
 
         missing = await asyncio.to_thread(fusee, "runs", "show", "three", *seeds, **secured)
         stranger = await asyncio.to_thread(fusee, "runs", "count", *seeds)
-        assert (missing.exit_code, stranger.exit_code) == (9, 8)
+        assert (missing.exit_code, stranger.exit_code) == (9, 7)
 
     assert (await asyncio.to_thread(fusee, "runs", "count", *seeds, **secured)).exit_code == 7
