@@ -1,0 +1,80 @@
+"""Filters that judge what the hosts and the group report."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from ..plugin_utils.inventory import duplicates
+from ..plugin_utils.pki import certificate_problem, trust_bundle
+
+
+def shared_failure_domains(hosts: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Describe the hosts that would fail together. Each is a member, or a result of `host_info`."""
+    declared = duplicates({one["host"]: one["failure_domain"] for one in hosts})
+    kernels = duplicates({one["host"]: one.get("boot_id", "") for one in hosts})
+    return [
+        *(f"{' and '.join(names)} are in the failure domain {d}" for d, names in declared.items()),
+        *(f"{' and '.join(names)} run on one machine" for names in kernels.values()),
+    ]
+
+
+def restart_order(status: Mapping[str, Any], members: Sequence[Mapping[str, str]]) -> list[str]:
+    """Return the inventory hosts with the primary last, so that the lead moves only once.
+
+    A replica that an interrupted play left drained comes first. It counts as stopped, so no other
+    replica could be drained before it.
+    """
+    hosts = {member["name"]: member["host"] for member in members}
+    replicas = sorted(
+        status["replicas"], key=lambda one: ("drained" not in one["flags"], one["role"] != "backup")
+    )
+    return [hosts[replica["name"]] for replica in replicas]
+
+
+def membership_differences(
+    status: Mapping[str, Any], members: Sequence[Mapping[str, str]]
+) -> list[str]:
+    """Describe how the inventory differs from the group's own table of members."""
+    actual = {f"{one['name']} at {one['address']}" for one in status["replicas"]}
+    wanted = {f"{one['name']} at {one['peer']}" for one in members}
+    return [
+        *(f"{one} is in the inventory but not in the group" for one in sorted(wanted - actual)),
+        *(f"{one} is in the group but not in the inventory" for one in sorted(actual - wanted)),
+    ]
+
+
+def toml_value(value: object) -> str:
+    """Write a string, number or boolean as TOML, which spells these as JSON does."""
+    return json.dumps(value, ensure_ascii=False)
+
+
+def systemd_quote(text: object) -> str:
+    """Quote one word of a unit file."""
+    return json.dumps(str(text), ensure_ascii=False).replace("%", "%%")
+
+
+def systemd_command(command: str, directory: str) -> str:
+    """Turn a command into the value of ExecStart. A relative program is taken from `directory`."""
+    program, *arguments = shlex.split(command)
+    words = [program if program.startswith("/") else f"{directory}/{program}", *arguments]
+    return " ".join(systemd_quote(word).replace("$", "$$") for word in words)
+
+
+class FilterModule:
+    """The filters of the collection."""
+
+    def filters(self) -> dict[str, Callable[..., Any]]:
+        functions = (
+            certificate_problem,
+            membership_differences,
+            restart_order,
+            shared_failure_domains,
+            systemd_command,
+            systemd_quote,
+            toml_value,
+            trust_bundle,
+        )
+        return {function.__name__: function for function in functions}

@@ -1,0 +1,101 @@
+"""Point a stopped replica at a release, a configuration and a unit."""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+from ansible.module_utils.basic import AnsibleModule
+
+from ..module_utils.files import read_text, write_atomically
+from ..module_utils.releases import current_release
+from ..module_utils.service import CONFIG, SERVICE, is_running
+
+DOCUMENTATION = """
+module: activation
+short_description: Point a stopped replica at a release, a configuration and a unit
+description:
+  - Validates the configuration with the release's own C(fusee config check).
+  - Never changes a running replica, and returns the differences as C(pending) instead. The files
+    on disk therefore always describe the running process, and a crash never upgrades it.
+  - Returns the replaced values as C(previous), for a rollback.
+author: The Fusee project
+options:
+  root: {description: The installation directory., type: path, required: true}
+  release: {description: The ID of an installed release., type: str, required: true}
+  config: {description: The text of fusee.toml., type: str, required: true}
+  unit: {description: The text of the systemd unit., type: str, required: true}
+"""
+
+EXAMPLES = """
+- name: Restore what an earlier task replaced
+  fusee.cluster.activation:
+    root: /opt/fusee
+    release: "{{ earlier.previous.release }}"
+    config: "{{ earlier.previous.config }}"
+    unit: "{{ earlier.previous.unit }}"
+"""
+
+UNIT = Path("/etc/systemd/system") / SERVICE
+COMMAND = Path("/usr/local/bin/fusee")
+
+
+def check_config(module: AnsibleModule, command: Path) -> None:
+    """Fail unless the release accepts the configuration."""
+    with tempfile.NamedTemporaryFile("w", dir=CONFIG.parent, prefix=".", suffix=".toml") as file:
+        file.write(module.params["config"])
+        file.flush()
+        code, output, errors = module.run_command(
+            [str(command), "config", "check"], environ_update={"FUSEE_CONFIG": file.name}
+        )
+    if code:
+        text = (output + errors).replace(file.name, CONFIG.name)
+        module.fail_json(msg=f"The release rejects the configuration. Check fusee_config.\n{text}")
+
+
+def link(path: Path, target: Path) -> None:
+    """Create or replace a symbolic link atomically."""
+    scratch = path.with_name(f".{path.name}.new")
+    scratch.unlink(missing_ok=True)
+    scratch.symlink_to(target)
+    scratch.replace(path)
+
+
+def main() -> None:
+    """Run the module."""
+    text = {"type": "str", "required": True}
+    module = AnsibleModule(
+        {"root": {"type": "path", "required": True}, "release": text, "config": text, "unit": text},
+        supports_check_mode=True,
+    )
+    root = Path(module.params["root"])
+    old = {"release": current_release(root), "config": read_text(CONFIG), "unit": read_text(UNIT)}
+    differences = [key for key, value in old.items() if value != module.params[key]]
+    release_dir = root / "releases" / module.params["release"]
+    if not differences:
+        module.exit_json(changed=False, pending=[], previous=old)
+    if release_dir.exists() or not module.check_mode:
+        check_config(module, release_dir / "bin/fusee")
+    diff = [
+        {
+            "before_header": key,
+            "before": old[key].rstrip() + "\n",
+            "after": module.params[key].rstrip() + "\n",
+        }
+        for key in differences
+    ]
+    if is_running(module):
+        module.exit_json(changed=False, pending=differences, previous=old, diff=diff)
+    if not module.check_mode:
+        if UNIT.exists():  # systemd may be restarting a service that fails.
+            module.run_command(["systemctl", "stop", SERVICE], check_rc=True)
+        link(COMMAND, root / "current/bin/fusee")
+        link(root / "current", release_dir)
+        write_atomically(CONFIG, module.params["config"], 0o644)
+        write_atomically(UNIT, module.params["unit"], 0o644)
+        module.run_command(["systemctl", "daemon-reload"], check_rc=True)
+    module.exit_json(changed=True, pending=[], previous=old, diff=diff)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,167 @@
+"""Inspect a host in one round trip."""
+
+from __future__ import annotations
+
+import errno
+import re
+import shutil
+import socket
+import statistics
+import time
+from pathlib import Path
+
+from ansible.module_utils.basic import AnsibleModule
+
+from ..module_utils.files import read_text
+from ..module_utils.releases import current_release, installed_releases
+from ..module_utils.service import CONFIG, TLS_DIR, is_running
+
+DOCUMENTATION = """
+module: host_info
+short_description: Inspect a host that runs, or will run, a replica
+description:
+  - Fails if the host cannot run a replica. Otherwise returns its state and the round-trip time to
+    each other member. Changes nothing.
+author: The Fusee project
+options:
+  root: {description: The installation directory., type: path, required: true}
+  data_dir: {description: The data directory., type: path, required: true}
+  python: {description: The interpreter for the application., type: str, required: true}
+  packages: {description: Debian packages to look for., type: list, elements: str, required: true}
+  me: {description: This host's entry of fusee_members., type: dict, required: true}
+  members: {description: All of fusee_members., type: list, elements: dict, required: true}
+  ports: {description: The ports that the service binds., type: list, elements: int, required: true}
+  probe_port: {description: The port to time connections to., type: int, required: true}
+"""
+
+EXAMPLES = """
+- name: Inspect the host
+  fusee.cluster.host_info:
+    root: /opt/fusee
+    data_dir: /var/lib/fusee/data
+    python: python3
+    packages: [openssl]
+    me: "{{ fusee_me }}"
+    members: "{{ fusee_members }}"
+    ports: [7001, 7003]
+    probe_port: 7003
+"""
+
+PROBES = 5
+
+
+def round_trip_us(address: str, port: int) -> int | None:
+    """Return the median time of a TCP handshake, or None if the host does not answer.
+
+    A refusal also takes one round trip, so this works before the replica is installed.
+    """
+    samples = []
+    try:
+        family, kind, _, _, target = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)[0]
+    except OSError:
+        return None
+    for _ in range(PROBES):
+        with socket.socket(family, kind) as probe:
+            probe.settimeout(2)
+            start = time.perf_counter()
+            if probe.connect_ex(target) not in (0, errno.ECONNREFUSED):
+                return None
+            samples.append(time.perf_counter() - start)
+    return round(statistics.median(samples) * 1e6)
+
+
+def check_port(module: AnsibleModule, address: str, port: int) -> None:
+    """Fail unless this host can bind the port. Port 0 checks only the address."""
+    try:
+        family = socket.getaddrinfo(address, port)[0][0]
+        socket.create_server((address, port), family=family).close()
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            module.fail_json(msg=f"Port {port} is in use. Stop its owner, or choose another port.")
+        module.fail_json(
+            msg=f"This host cannot listen at {address}: {error.strerror}. Set fusee_address to the"
+            " address of the interface that faces the other replicas."
+        )
+
+
+def missing_packages(module: AnsibleModule) -> list[str]:
+    """Return the wanted packages that are not installed. Only Debian's database is known."""
+    if not shutil.which("dpkg-query"):
+        return []
+    wanted = module.params["packages"]
+    listing = module.run_command(["dpkg-query", "-Wf", "${Package} ${db:Status-Status}\n", *wanted])
+    return [name for name in wanted if f"{name} installed" not in listing[1].splitlines()]
+
+
+def check_python(module: AnsibleModule, *, may_be_missing: bool) -> None:
+    """Fail unless the application's interpreter is recent enough."""
+    python = module.params["python"]
+    if may_be_missing and not shutil.which(python):
+        return
+    test = [python, "-c", "import sys; sys.exit(sys.version_info < (3, 11))"]
+    if not shutil.which(python) or module.run_command(test)[0]:
+        module.fail_json(
+            msg=f"{python} is missing or older than 3.11. Install a newer Python and name it in"
+            " fusee_python."
+        )
+
+
+def check_identity(module: AnsibleModule) -> None:
+    """Fail if the inventory renames a replica: its peers would refuse its new certificate."""
+    names = dict(re.findall(r'^(name|me) = "([a-z0-9-]+)"$', read_text(CONFIG), re.MULTILINE))
+    if names and module.params["me"]["dns_name"] != "{me}.{name}.fusee.internal".format(**names):
+        module.fail_json(
+            msg="This host holds the replica {me} of the cluster {name}, which cannot be renamed."
+            " Correct fusee_cluster_name, fusee_replica_name or the host's address.".format(**names)
+        )
+
+
+def main() -> None:
+    """Run the module."""
+    module = AnsibleModule(
+        {
+            "root": {"type": "path", "required": True},
+            "data_dir": {"type": "path", "required": True},
+            "python": {"type": "str", "required": True},
+            "packages": {"type": "list", "elements": "str", "required": True},
+            "me": {"type": "dict", "required": True},
+            "members": {"type": "list", "elements": "dict", "required": True},
+            "ports": {"type": "list", "elements": "int", "required": True},
+            "probe_port": {"type": "int", "required": True},
+        },
+        supports_check_mode=True,
+    )
+    me, root, ports = module.params["me"], Path(module.params["root"]), module.params["ports"]
+    if not Path("/run/systemd/system").is_dir():
+        module.fail_json(msg="This host does not run systemd, which the collection needs.")
+    if len(set(ports)) < len(ports):
+        module.fail_json(msg="Give the peer, health and application ports different numbers.")
+    has_data = any(Path(module.params["data_dir"]).glob("superblock*"))
+    if has_data:
+        check_identity(module)
+    missing = missing_packages(module)
+    check_python(module, may_be_missing=bool(missing))
+    for port in [0] if current_release(root) else ports:
+        check_port(module, me["address"], port)
+    module.exit_json(
+        changed=False,
+        host=me["host"],
+        failure_domain=me["failure_domain"],
+        boot_id=read_text(Path("/proc/sys/kernel/random/boot_id")).strip(),
+        is_running=is_running(module),
+        has_data=has_data,
+        missing_packages=missing,
+        releases=installed_releases(root),
+        current_release=current_release(root),
+        certificate=read_text(TLS_DIR / f"{me['name']}.pem"),
+        trust=read_text(TLS_DIR / "ca.pem"),
+        round_trips_us={
+            other["host"]: round_trip_us(other["address"], module.params["probe_port"])
+            for other in module.params["members"]
+            if other != me
+        },
+    )
+
+
+if __name__ == "__main__":
+    main()

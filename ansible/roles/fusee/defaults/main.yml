@@ -1,0 +1,30 @@
+---
+# meta/argument_specs.yml describes each variable.
+fusee_wheel_dir: "{{ inventory_dir }}/wheels"
+fusee_requirements: []
+fusee_requirements_file: ""
+fusee_pip_arguments: []
+fusee_release: ""
+fusee_releases_kept: 3
+fusee_python: python3
+fusee_packages: [python3-venv, openssl]
+
+fusee_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} --no-access-log
+fusee_app_port: 8000
+fusee_environment: {}
+fusee_config: {}
+fusee_unit_options: {}
+
+fusee_user: fusee
+fusee_root: /opt/fusee
+fusee_data_dir: /var/lib/fusee/data
+fusee_peer_port: 7001
+fusee_health_port: 7003
+
+fusee_round_trip_max_us: 2000
+fusee_allow_shared_failure_domain: false
+fusee_balancer_wait_s: 5
+fusee_timeout_s: 120
+fusee_finalize_upgrade: false
+fusee_replace_member: ""
+fusee_replace_timeout_s: 3600

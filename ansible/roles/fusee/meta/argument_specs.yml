@@ -1,0 +1,122 @@
+---
+argument_specs:
+  main:
+    short_description: Install, start and restart an application that embeds a Fusee replica
+    options: &options
+      fusee_cluster_name:
+        description: The name of the cluster, in certificates and metrics.
+        type: str
+        required: true
+      fusee_address:
+        description: Per host, the address at which the other replicas reach it. By default ansible_host.
+        type: str
+      fusee_replica_name:
+        description: Per host, the name of its replica. By default the inventory name up to the first dot.
+        type: str
+      fusee_failure_domain:
+        description: Per host, its rack, partition or zone.
+        type: str
+      fusee_wheel_dir:
+        description: A directory on the controller. Every wheel in it is installed.
+        type: path
+      fusee_requirements:
+        description: More pip requirements, such as 'shop @ git+URL@COMMIT'.
+        type: list
+        elements: str
+        default: []
+      fusee_requirements_file:
+        description: A pip requirements file on the controller.
+        type: path
+        default: ""
+      fusee_pip_arguments:
+        description: More arguments for pip install, such as --no-index.
+        type: list
+        elements: str
+        default: []
+      fusee_release:
+        description: The ID of an installed release to use instead of building one.
+        type: str
+        default: ""
+      fusee_releases_kept:
+        description: How many releases stay on a host, besides the running one.
+        type: int
+        default: 3
+      fusee_python:
+        description: The interpreter of the application, 3.11 or later.
+        type: str
+        default: python3
+      fusee_packages:
+        description: Debian packages to install. Add git for git requirements.
+        type: list
+        elements: str
+        default: [python3-venv, openssl]
+      fusee_command:
+        description: The command of the service. A relative program comes from the release. By default the example shop.
+        type: str
+      fusee_app_port:
+        description: The port that the application opens, or 0 if it has none.
+        type: int
+        default: 8000
+      fusee_environment:
+        description: Environment variables of the service. Every user of the host can read them.
+        type: dict
+        default: {}
+      fusee_config:
+        description: More settings for fusee.toml, with those of its table below the key cluster. A null value restores Fusee's default.
+        type: dict
+        default: {}
+      fusee_unit_options:
+        description: More settings for the [Service] section of the unit.
+        type: dict
+        default: {}
+      fusee_user:
+        description: The system user and group of the service.
+        type: str
+        default: fusee
+      fusee_root:
+        description: Where the releases are installed.
+        type: path
+        default: /opt/fusee
+      fusee_data_dir:
+        description: The replica's data directory.
+        type: path
+        default: /var/lib/fusee/data
+      fusee_peer_port:
+        description: The port for replication and for the fusee command.
+        type: int
+        default: 7001
+      fusee_health_port:
+        description: The port for probes and metrics.
+        type: int
+        default: 7003
+      fusee_round_trip_max_us:
+        description: The longest round trip between replicas that a new replica accepts.
+        type: int
+        default: 2000
+      fusee_allow_shared_failure_domain:
+        description: Accept two replicas in one failure domain or on one machine.
+        type: bool
+        default: false
+      fusee_balancer_wait_s:
+        description: How long a drained replica keeps serving while the load balancer notices.
+        type: int
+        default: 5
+      fusee_timeout_s:
+        description: How long to wait for a service to start, and for the group to become healthy.
+        type: int
+        default: 120
+      fusee_finalize_upgrade:
+        description: Raise the format level at the end of a rolling upgrade.
+        type: bool
+        default: false
+      fusee_replace_member:
+        description: The name of the lost replica, if the new host's replica has another name.
+        type: str
+        default: ""
+      fusee_replace_timeout_s:
+        description: How long a new replica may take to copy the log.
+        type: int
+        default: 3600
+  inventory:
+    short_description: Check the variables and the inventory before any connection
+    options: *options

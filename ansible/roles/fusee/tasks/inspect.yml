@@ -1,0 +1,20 @@
+---
+- name: Inspect the host
+  fusee.cluster.host_info:
+    root: "{{ fusee_root }}"
+    data_dir: "{{ fusee_data_dir }}"
+    python: "{{ fusee_python }}"
+    packages: "{{ fusee_packages }}"
+    me: "{{ fusee_me }}"
+    members: "{{ fusee_members }}"
+    ports: "{{ [fusee_peer_port, fusee_health_port, fusee_app_port] | map('int') | select | list }}"
+    probe_port: "{{ fusee_health_port }}"
+  ignore_unreachable: true
+  register: fusee_host
+
+- name: Refuse a host that does not answer
+  ansible.builtin.fail:
+    msg: >-
+      {{ inventory_hostname }} is unreachable by SSH, so nothing was changed. Bring it back, or put a
+      new machine in its place and run fusee.cluster.replace_replica.
+  when: fusee_host is unreachable

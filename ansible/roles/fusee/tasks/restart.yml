@@ -1,0 +1,82 @@
+---
+# The command refuses if the others would not form a quorum. A primary hands over first.
+- name: Drain the replica
+  ansible.builtin.command:
+    argv: ["{{ fusee_cli }}", node, drain, --replica, "{{ fusee_me.name }}", --seed, "{{ fusee_seeds | join(',') }}"]
+  changed_when: true
+  ignore_unreachable: true
+  register: fusee_drain
+
+- name: Stop at a host that does not answer
+  ansible.builtin.fail:
+    msg: >-
+      {{ inventory_hostname }} is unreachable by SSH. Neither it nor a later host was stopped. Bring it
+      back and run this again.
+  when: fusee_drain is unreachable
+
+- name: Give the load balancer time to notice
+  ansible.builtin.wait_for:
+    timeout: "{{ fusee_balancer_wait_s }}"
+
+- name: Check again that the group can lose the replica
+  block:
+    - name: Ask the group
+      ansible.builtin.command:
+        argv: ["{{ fusee_cli }}", cluster, check, --can-lose, "{{ fusee_me.name }}", --seed, "{{ fusee_seeds | join(',') }}"]
+      changed_when: false
+  rescue:
+    - name: Undo the drain
+      ansible.builtin.command:
+        argv: ["{{ fusee_cli }}", node, drain, --undo, --replica, "{{ fusee_me.name }}", --seed, "{{ fusee_seeds | join(',') }}"]
+      changed_when: true
+
+    - name: Stop the play
+      ansible.builtin.fail:
+        msg: >-
+          The group now needs {{ fusee_me.name }} for its quorum, so it was not stopped. Bring back
+          the replica that `fusee cluster status` names, then run this again.
+
+- name: Stop the replica
+  ansible.builtin.systemd_service:
+    name: fusee
+    state: stopped
+
+- name: Start the new release, or else the previous one
+  block:
+    - name: Activate the release
+      ansible.builtin.import_tasks: activate.yml
+
+    - name: Start the replica
+      ansible.builtin.import_tasks: service.yml
+  rescue:
+    - name: Stop the failed release
+      ansible.builtin.systemd_service:
+        name: fusee
+        state: stopped
+
+    - name: Restore the previous release and configuration
+      fusee.cluster.activation:
+        root: "{{ fusee_root }}"
+        release: "{{ fusee_activation.previous.release }}"
+        config: "{{ fusee_activation.previous.config }}"
+        unit: "{{ fusee_activation.previous.unit }}"
+      when: fusee_activation.previous is defined
+
+    - name: Start the previous release
+      ansible.builtin.systemd_service:
+        name: fusee
+        state: started
+
+    - name: Stop the play
+      ansible.builtin.fail:
+        msg: >-
+          The application did not start on {{ inventory_hostname }}, which runs its previous release
+          and configuration again. Later hosts were not changed. `journalctl -u fusee` there shows
+          the cause.
+
+- name: Wait until the replica has caught up
+  fusee.cluster.group_info:
+    seeds: "{{ fusee_seeds }}"
+    until: healthy
+    timeout: "{{ fusee_timeout_s }}"
+    advice: Later hosts were not changed. Follow the advice below, then run this again.

@@ -1,0 +1,7 @@
+---
+fusee_cli: /usr/local/bin/fusee
+fusee_seeds: "{{ fusee_members | map(attribute='peer') | list }}"
+fusee_config_text: "{{ lookup('ansible.builtin.template', 'fusee.toml.j2') }}"
+fusee_unit_text: "{{ lookup('ansible.builtin.template', 'fusee.service.j2') }}"
+# The release that this play has built or chosen, or else the one that the host runs.
+fusee_target_release: "{{ fusee_built.release | default(fusee_host.current_release) }}"

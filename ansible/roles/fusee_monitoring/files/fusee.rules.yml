@@ -1,0 +1,1 @@
+../../../../cluster/prometheus/fusee.rules.yml
