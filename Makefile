@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
 	test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
-	alerts bench bench-engines clean
+	alerts bench bench-engines clean wheels test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -18,6 +18,7 @@ PROJECT := .venv/.project-$(KEY)
 DEV := .venv/.dev-$(KEY)
 TLC := .venv/.tlc-$(KEY)
 CLUSTER := .venv/.cluster-$(KEY)
+ANSIBLE := .venv-ansible/.tools-$(KEY)
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -36,6 +37,9 @@ demo: $(PROJECT) ## kill an engine in mid-flight, several times, and check what 
 
 demo-cluster: $(CLUSTER) ## kill the primary of a group five times, and check what the group did
 	@$(BIN)/python -m cluster.local.demo
+
+demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
+	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
 
 test: lint types unit ## lint, types, and every test that is not marked slow
 
@@ -125,6 +129,13 @@ alerts: $(DEV) ## test the alerts, and lint what a replica exposes; needs promto
 	@$(PROMTOOL) test rules cluster/prometheus/fusee.rules.test.yml
 	@$(BIN)/python -m tests.admin.scrapes | $(PROMTOOL) check metrics
 
+test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
+	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
+
+WHEELS ?= dist/wheels
+wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
+	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
+
 bench: $(PROJECT) ## the measurements of bench/README.md, as ratios taken in one run
 	@$(BIN)/python -m bench $(ARGS)
 
@@ -133,7 +144,7 @@ bench-engines: $(PROJECT) ## compare with other engines, which it installs and s
 
 clean: ## remove what the other targets made
 	rm -rf .venv .venv-3.* .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
-	rm -rf .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
+	rm -rf .venv-ansible .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -157,3 +168,12 @@ $(CLUSTER): $(PROJECT)
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla
 	@rm -f .venv/.tlc-* && touch $@
+
+# Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
+$(ANSIBLE): pyproject.toml
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
+	@echo "environment: .venv-ansible"
+	@test "$$(.venv-ansible/bin/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv-ansible
+	@.venv-ansible/bin/python -m pip install -qq --upgrade 'pip>=25.1'
+	@.venv-ansible/bin/python -m pip install -qq --no-compile --group ansible
+	@rm -f .venv-ansible/.tools-* && touch $@

@@ -1,0 +1,1 @@
+"""`make demo-ansible`: run the real playbooks against three throw-away systemd hosts."""

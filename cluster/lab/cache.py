@@ -1,0 +1,60 @@
+"""What the lab downloads once: the hosts' base image and the wheels of the shop's dependencies."""
+
+from __future__ import annotations
+
+import platform
+import shutil
+import sys
+import tomllib
+import zlib
+from pathlib import Path
+
+from cluster.lab.shell import run
+
+ROOT = Path(__file__).resolve().parents[2]
+DIRECTORY = ROOT / ".fusee-lab"
+LOG = DIRECTORY / "ansible.log"
+IMAGE = DIRECTORY / "bookworm"
+IMAGE_PYTHON = "3.11"
+IMAGE_PACKAGES = (
+    "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,procps,e2fsprogs,xfsprogs,"
+    "python3,python3-apt,python3-venv,openssl,prometheus"
+)
+
+
+def _requirements() -> list[str]:
+    fusee, shop = (
+        tomllib.loads((directory / "pyproject.toml").read_text())["project"]
+        for directory in (ROOT, ROOT / "examples/shop")
+    )
+    server = fusee["optional-dependencies"]["server"]
+    return [*fusee["dependencies"], *server, *shop["dependencies"]]
+
+
+def dependencies_dir() -> Path:
+    """Return the directory of the third-party wheels. Its name changes with the requirements."""
+    return DIRECTORY / f"wheels-{zlib.crc32(repr(_requirements()).encode()):08x}"
+
+
+def fill() -> None:
+    """Download what is missing. An interrupted download is never mistaken for a complete one."""
+    partial = DIRECTORY / "partial"
+    if not IMAGE.exists():
+        print("Building the Debian 12 base image. This happens once.", flush=True)
+        shutil.rmtree(partial, ignore_errors=True)
+        # In its own namespaces, an interrupted mmdebstrap leaves no mount behind.
+        isolated = ("unshare", "--pid", "--mount-proc", "--kill-child", "mmdebstrap")
+        options = ("--variant=apt", f"--include={IMAGE_PACKAGES}")
+        run(*isolated, *options, "bookworm", partial, timeout_s=3600)
+        partial.rename(IMAGE)
+    if not dependencies_dir().exists():
+        print("Downloading the wheels of the shop's dependencies.", flush=True)
+        shutil.rmtree(partial, ignore_errors=True)
+        platforms = [f"manylinux{tag}_{platform.machine()}" for tag in ("2014", "_2_28", "_2_34")]
+        run(
+            *(sys.executable, "-m", "pip", "download", "--dest", partial, "--only-binary=:all:"),
+            f"--python-version={IMAGE_PYTHON}",
+            *(f"--platform={name}" for name in platforms),
+            *_requirements(),
+        )
+        partial.rename(dependencies_dir())

@@ -1,0 +1,256 @@
+"""The stages of the demo. Each runs playbooks, checks the hosts itself, and returns a summary."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from cluster.lab.controller import INVENTORY_DIR, Controller, changes_in
+from cluster.lab.hosts import WORK, Host
+from cluster.lab.load import Load, Payments
+from cluster.lab.shell import require, run, wait_until
+
+TLS = "/etc/fusee/tls"
+FIRST_DRAIN = "Drain the replica]"
+STOP_SSH = "systemctl kill --signal=KILL ssh; systemctl stop ssh"
+AFTER_DRAIN = "Give the load balancer time to notice]"
+
+
+@dataclass
+class Lab:
+    """Everything that a stage works with."""
+
+    hosts: Sequence[Host]
+    controller: Controller
+    payments: Payments
+
+    def on_all(self, script: str) -> list[str]:
+        """Return the output of a command on each host."""
+        return [host.run(script) for host in self.hosts]
+
+    def pids(self) -> list[str]:
+        """Return the process IDs of the replicas, which change with every restart."""
+        return self.on_all("systemctl show --value --property=MainPID fusee")
+
+    def releases(self) -> list[str]:
+        """Return the ID of each host's current release."""
+        return self.on_all("basename $(readlink /opt/fusee/current)")
+
+    def status(self) -> Any:
+        """Return the status document, once the group is healthy."""
+        found: list[str] = []
+
+        def ask() -> bool:
+            found.append(self.hosts[0].run("fusee cluster status -o json"))
+            return True
+
+        wait_until(ask, "the group is healthy")
+        return json.loads(found[-1])
+
+    def restart_order(self) -> list[Host]:
+        """Return the hosts in the order that a rolling play must follow."""
+        primary = self.status()["primary"]["name"]
+        return sorted(self.hosts, key=lambda host: host.name == primary)
+
+    def load(self, *, retries: bool = False) -> Load:
+        """Return customers, who order while the context is open."""
+        return Load([host.address for host in self.hosts], retries=retries)
+
+    def require_blank(self) -> None:
+        """Check that no playbook has left anything on a host or on the controller."""
+        traces = "ls -d /opt/fusee /etc/fusee /var/lib/fusee 2>&-; id -u fusee 2>&-; true"
+        require(not any(self.on_all(traces)), "a host was changed")
+        require(not (INVENTORY_DIR / "pki").exists(), "an authority was created")
+        self.on_all("cmp --bytes=1M /dev/data /dev/zero")
+
+
+def bad_input(lab: Lab) -> str:
+    """Each mistake stops the deployment before it changes anything."""
+    play, (a, b, c) = lab.controller.play, lab.hosts
+    play("deploy", addresses={"a": a.address, "b": b.address}, refusal="needs three or five")
+    twice = {"a": a.address, "b": b.address, "c": b.address}
+    play("deploy", addresses=twice, refusal="have the same address")
+    play("deploy", fusee_allow_shared_failure_domain=False, refusal="run on one machine")
+    b.run("mkfs.ext4 -q -L photos /dev/data")
+    c.run("echo 'data without a signature' > /dev/data")
+    checksum = "head --bytes=4M /dev/data | sha256sum"
+    before = lab.on_all(checksum)
+    output = play("deploy", refusal="holds data (ext4)")
+    require("holds data (of an unknown kind)" in " ".join(output.split()), "raw data was accepted")
+    require(lab.on_all(checksum) == before, "a disk that holds data was changed")
+    for host in (b, c):
+        host.run("blkdiscard --force /dev/data")
+    lab.require_blank()
+    return "refused: two hosts, one address twice, one machine, disks that hold data"
+
+
+def check_mode(lab: Lab) -> str:
+    """Check mode works on blank hosts."""
+    changes = changes_in(lab.controller.play("deploy", "--check", "--diff"))
+    require(changes > 0, "check mode announced no change")
+    lab.require_blank()
+    return f"announced {changes} changes on blank hosts and made none"
+
+
+def deploy(lab: Lab) -> str:
+    """One playbook takes blank hosts to a healthy, monitored group."""
+    lab.controller.play("deploy")
+    require(len(lab.status()["replicas"]) == 3, "the group does not have three members")
+    require(set(lab.on_all("findmnt -no SOURCE /var/lib/fusee")) == {"/dev/data"}, "no data disk")
+    lab.controller.play("status")
+    _require_monitored(lab)
+    analysis = lab.hosts[0].run("systemd-analyze security fusee | tail -1")
+    exposure = float(re.findall(r": (\d+\.\d)", analysis)[0])
+    require(exposure < 2, f"the unit is not hardened: {analysis}")
+    return f"healthy and scraped; systemd rates the unit's exposure {exposure} of 10"
+
+
+def second_run(lab: Lab) -> str:
+    """A second deployment changes nothing."""
+    pids = lab.pids()
+    changes = changes_in(lab.controller.play("deploy"))
+    require(changes == 0, f"the second run made {changes} changes")
+    require(lab.pids() == pids, "the second run restarted a replica")
+    return "changed=0"
+
+
+def upgrade(lab: Lab) -> str:
+    """A new workflow version is rolled out in one pass, and no request fails."""
+    lab.controller.shop_version = 2
+    lab.controller.build_wheels()
+    before = lab.releases()
+    with lab.load() as load:
+        lab.controller.play("rolling_upgrade")
+    versions = load.verify(lab.payments)
+    require(set(versions) == {"1", "2"}, f"orders by version: {versions}")
+    require(len(set(lab.releases())) == 1 and lab.releases() != before, "a host was left out")
+    return f"{versions['1']} orders on version 1, {versions['2']} on version 2, none failed or lost"
+
+
+def rollback(lab: Lab) -> str:
+    """An installed release is activated by its ID."""
+    current = lab.releases()[0]
+    previous = lab.hosts[0].run(f"ls -t /opt/fusee/releases | grep -v {current} | head -1")
+    # Without load: version 1 has no code for a run of version 2 that is still open.
+    lab.controller.play("rolling_upgrade", fusee_release=previous)
+    require(set(lab.releases()) == {previous}, "a host was left out")
+    lab.controller.shop_version = 1
+    lab.controller.build_wheels()
+    return f"every host runs the release {previous} again"
+
+
+def broken_release(lab: Lab) -> str:
+    """A bad setting stops no replica. An application that cannot start is rolled back."""
+    play, pids = lab.controller.play, lab.pids()
+    play("rolling_restart", fusee_config={"drian": "5s"}, refusal="did you mean")
+    require(lab.pids() == pids, "a misspelt setting restarted a replica")
+    with lab.load() as load:
+        play("rolling_restart", fusee_command="uvicorn absent:app", refusal="runs its previous")
+        lab.status()
+    restarted = sum(old != new for old, new in zip(pids, lab.pids(), strict=True))
+    require(restarted == 1, f"{restarted} replicas were restarted")
+    return (
+        f"one host tried it and went back; {load.verify(lab.payments).total()} orders, none failed"
+    )
+
+
+def unreachable(lab: Lab) -> str:
+    """A host that disappears during a rolling play never costs the quorum."""
+    play, pids = lab.controller.play, lab.pids()
+    second = lab.restart_order()[1]
+    unplug = (AFTER_DRAIN, lambda: second.set_connected(False))
+    try:
+        play("rolling_restart", trigger=unplug, refusal="so it was not stopped")
+    finally:
+        second.set_connected(True)
+    require(lab.pids() == pids, "a replica was stopped although the quorum needed it")
+
+    # Only SSH fails now. The play stops at that host, and the next run finishes the rest.
+    first, second, _ = lab.restart_order()
+    lab.controller.variables["fusee_config"] = {"drain": "11s"}
+    stop_ssh = (FIRST_DRAIN, lambda: second.run(STOP_SSH))
+    with lab.load() as load:
+        try:
+            play("rolling_upgrade", trigger=stop_ssh, refusal="Neither it nor a later host")
+        finally:
+            second.run("systemctl start ssh")
+        interrupted = lab.pids()
+        play("rolling_upgrade")
+    for host, before, between, after in zip(lab.hosts, pids, interrupted, lab.pids(), strict=True):
+        expected = (True, False) if host is first else (False, True)
+        require((before != between, between != after) == expected, f"{host.name}: wrong restarts")
+    orders = load.verify(lab.payments).total()
+    return f"stopped with a quorum, and the next run finished; {orders} orders, none failed"
+
+
+def rotation(lab: Lab) -> str:
+    """An expired certificate stops a rolling play. A rotation needs no restart."""
+    host, pids, pki = lab.hosts[2], lab.pids(), INVENTORY_DIR / "pki"
+    valid = WORK / "valid.pem"
+    valid.write_text(host.run(f"cat {TLS}/c.pem"))
+    signer = ("-CA", pki / "ca.pem", "-CAkey", pki / "ca.key")
+    expired = run("openssl", "x509", "-in", valid, *signer, "-days", "0")
+    host.run(f"echo {shlex.quote(expired)} > {TLS}/c.pem")
+    lab.controller.play("rolling_restart", refusal="The certificate on c expired")
+    lab.controller.play("rotate_certificates", fusee_cluster_name="x", refusal="cannot be renamed")
+
+    def checksums() -> set[str]:
+        return set("\n".join(lab.on_all(f"sha256sum {TLS}/*")).splitlines())
+
+    before = checksums()
+    with lab.load() as load:
+        lab.controller.play("rotate_certificates", fusee_pki_new_authority=True)
+    kept = before & checksums()
+    require(not kept, f"not replaced: {kept}")
+    authority = (pki / "ca.pem").read_text().strip()
+    require(set(lab.on_all(f"cat {TLS}/ca.pem")) == {authority}, "the old authority is trusted")
+    require(lab.pids() == pids, "the rotation restarted a replica")
+    orders = load.verify(lab.payments).total()
+    return f"new authority, keys and certificates without a restart; {orders} orders, none failed"
+
+
+def replacement(lab: Lab) -> str:
+    """A host loses its system and its disk, and a blank one takes its place."""
+    epoch, host = lab.status()["cluster"]["epoch"], lab.hosts[1]
+    with lab.load(retries=True) as load:
+        if lab.status()["primary"]["name"] != host.name:
+            host.run(f"fusee cluster failover --to {host.name} --yes")
+        host.destroy()
+        host.boot()
+        host.wait_for_ssh()
+        lab.controller.play("replace_replica", fusee_replace=host.name)
+    require(lab.status()["cluster"]["epoch"] > epoch, "the members did not change")
+    # The new replica answers for the orders from its own copy once it leads.
+    if lab.status()["primary"]["name"] != host.name:
+        host.run(f"fusee cluster failover --to {host.name} --yes")
+    orders = load.verify(lab.payments).total()
+    _require_monitored(lab)
+    return f"the primary's host was wiped; {orders} orders, none lost, {len(load.failures)} resent"
+
+
+def _require_monitored(lab: Lab) -> None:
+    def query(expression: str) -> str:
+        return lab.hosts[0].run(f"promtool query instant http://127.0.0.1:9090 '{expression}'")
+
+    wait_until(lambda: "=> 3 " in query("count(fusee_replica_info)"), "three replicas are scraped")
+
+
+STAGES: dict[str, Callable[[Lab], str]] = {
+    stage.__name__.replace("_", "-"): stage
+    for stage in (
+        bad_input,
+        check_mode,
+        deploy,
+        second_run,
+        upgrade,
+        rollback,
+        broken_release,
+        unreachable,
+        rotation,
+        replacement,
+    )
+}
