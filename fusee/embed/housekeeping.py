@@ -1,4 +1,4 @@
-"""Schedule the engine's background work by time and by bytes.
+"""Schedule the engine's background work by time and by bytes (SP-3).
 
 Feeding the run store, weighing runs in memory and checking free space can all lag behind the
 commits. Doing them after every iteration would cost a step more than its own records do. So they

@@ -4,7 +4,7 @@
 
 The flush comes after every ready turn, so one write carries all the turns of a round. If the write
 completes inline and its steps return at once, the pump goes on with another round instead of
-passing through the event loop, until the turns of the iteration are used up (T-3). The pump runs
+passing through the event loop, until the turns of the iteration are used up (SP-1). The pump runs
 only when there is something to do: `wake` schedules it once.
 """
 
@@ -82,7 +82,7 @@ class Pump:
 
         This saves a chain of steps one pass through the event loop for each commit. If the commits
         answered a caller, the iteration waits for that pass, so that the caller's next request
-        joins its batch. Call this only as a callback of the loop, never from inside the engine.
+        joins its batch (SP-2). Call this only from the loop, never from inside the engine.
         """
         if self._scheduled:
             callback(*args)

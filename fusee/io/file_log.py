@@ -234,7 +234,7 @@ class FileLog(OpenLog[LogWriter]):
         self._writing_seq = writer.begin(digest, size_bytes, durable_op, op, batch_hash)
         self._on_done = on_done
         if offset < writer.due_offset <= writer.offset:
-            self.on_segment_due()
+            self.on_segment_due()  # SP-4
         self._submitter.submit(writer.file, offset, buffer, self._written)
 
     def _written(self, error: BaseException | None) -> None:

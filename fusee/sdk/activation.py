@@ -96,7 +96,7 @@ class Activation:
     """The code of one run in memory. Implements `engine.program.Program`.
 
     Most runs never log, draw, answer a query or set an attribute. Each of those parts is made on
-    first use, since every object of a waiting run also costs time in the garbage collector.
+    first use, since every object of a waiting run also costs time in the garbage collector (SP-5).
     """
 
     def __init__(

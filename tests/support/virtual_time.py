@@ -1,13 +1,43 @@
-"""asyncio's own event loop on a clock that moves only when a test moves it or the loop is idle."""
+"""A real engine, on real files and asyncio's own loop, in virtual time.
+
+The clock moves only when the loop is idle or the engine writes. Work that would have a thread of
+its own, such as a transaction of the run store, runs on the loop's thread. So everything happens
+in the same order on every machine.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import math
 import selectors
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
+from fusee import Engine
+from fusee.base.limits import MIB
+from fusee.embed.assembly import assemble_on
+from fusee.embed.programs import Registry
+from fusee.io.directory import Directory
+from fusee.io.file_device import FileDevice
+from fusee.io.methods import candidate_methods
+from fusee.io.surroundings import Surroundings, run_here
+from fusee.log.segment import SegmentSizes
+from fusee.runtime.config import EngineConfig
+from fusee.store.places import FilePlace
 from tests.support.worlds import MORNING_US
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+    from pathlib import Path
+
+    from fusee.base.clock import Clock
+    from fusee.embed.assembly import Assembly, Wake
+    from fusee.sdk.workflow import Workflow
+
+T = TypeVar("T")
+
+WRITE_NS = 200_000
+"""A fast disk, to which the engine writes inline."""
+SIZES = SegmentSizes(first_bytes=4 * MIB, next_bytes=4 * MIB)
 
 
 class VirtualClock:
@@ -48,3 +78,47 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         """Return the virtual time in seconds."""
         return self._virtual_clock.now_ns / 1e9
+
+
+class TimedDevice(FileDevice):
+    """Real files, to which a write takes `WRITE_NS` of virtual time."""
+
+    def __init__(self, directory: Path, clock: VirtualClock) -> None:
+        # The last method works on every file system.
+        super().__init__(directory, candidate_methods()[-1], WRITE_NS)
+        self._clock = clock
+
+    def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
+        super().write(file, offset, data)
+        self._clock.now_ns += WRITE_NS
+
+
+def run_in_virtual_time(
+    work: Callable[[Engine], Awaitable[T]],
+    path: Path,
+    *workflows: Workflow[Any, Any],
+    sizes: SegmentSizes = SIZES,
+) -> T:
+    """Open an engine on a directory, and return what `work` does with it."""
+    clock = VirtualClock()
+
+    def assemble(_: Clock, wake: Wake) -> Assembly:
+        directory, device = Directory.acquire(path), TimedDevice(path, clock)
+        return assemble_on(device, directory, clock, wake, place=FilePlace(path), sizes=sizes)
+
+    engine = Engine(
+        assemble,
+        Registry(workflows),
+        EngineConfig(blocked_after=None),
+        has_admin=False,
+        surroundings=Surroundings(
+            clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None
+        ),
+    )
+
+    async def main() -> T:
+        async with engine:
+            return await work(engine)
+
+    with asyncio.Runner(debug=False, loop_factory=lambda: VirtualTimeLoop(clock)) as runner:
+        return runner.run(main())
