@@ -5,10 +5,12 @@ To add a part that lives as long as the engine, write a `Service` and add it to 
 
 from __future__ import annotations
 
+import sys
 from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
+from fusee.base.errors import EngineError
 from fusee.embed.filing import Filing
 from fusee.embed.marking import Marking
 from fusee.embed.owner import OwnerTarget, serve
@@ -51,6 +53,12 @@ class WorkerProcessService(Service):
 
     def __init__(self, runner: StepRunner) -> None:
         self._runner = runner
+
+    def start(self) -> None:
+        """Refuse to open while a worker imports the main module: everything would run twice."""
+        worker = sys.modules.get("fusee.io.step_worker")  # Every worker has imported it.
+        if worker is not None and worker.is_importing_main:
+            raise EngineError("the main module opens an engine when it is imported")
 
     def close(self) -> None:
         self._runner.close()

@@ -115,9 +115,10 @@ def _in_inboxes(core: Core) -> Iterator[tuple[Run, AttemptResult]]:
 def _was_interrupted(run: Run, result: AttemptResult) -> bool:
     if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:
         return True
+    if isinstance(result, AttemptFailed) or result.outcome != Outcome.FAILURE:
+        return False
     # The engine itself writes this failure for a step that was cancelled while no function ran.
-    is_failure = not isinstance(result, AttemptFailed) and result.outcome == Outcome.FAILURE
-    return is_failure and describe_failure(result.payload)[0] == _STEP_CANCELLED
+    return describe_failure(result.payload)[0] == _STEP_CANCELLED
 
 
 def transferable(uncommitted: Uncommitted) -> list[StepOutcome]:

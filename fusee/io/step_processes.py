@@ -165,8 +165,6 @@ class StepProcesses:
 
         `may_call` is asked in a thread, immediately before a function is called (E-2).
         """
-        if step_worker.is_importing_main:
-            raise RuntimeError("a worker process would start workers of its own, without end")
         # Classes of the main module come back from a worker under this name.
         sys.modules.setdefault(MAIN_ALIAS, sys.modules["__main__"])
         self._loop = loop
@@ -247,8 +245,9 @@ class StepProcesses:
         elif worker is not None:
             worker.close()
         value = None
+        # A worker that is gone cannot say what its function saw.
+        attempt.saw_stop = attempt.is_stop_requested
         if attempt.is_stop_requested and (not job.is_called or (job.was_killed and reply is None)):
-            attempt.saw_stop = True
             error = StepCancelled(
                 f"step '{attempt.op.name}' was cancelled before it ran to its end"
             )

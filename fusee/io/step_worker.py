@@ -180,12 +180,16 @@ def _die_with_parent() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
+def _ignore_signal(number: int, frame: object) -> None:
+    """Do nothing. Unlike `SIG_IGN`, a handler is not inherited by programs that a step starts."""
+
+
 def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
     """Answer requests until the engine closes the pipes."""
     _die_with_parent()
     for number in (signal.SIGINT, signal.SIGTERM):
         # A service manager signals every process. The engine drains first, then ends its workers.
-        signal.signal(number, lambda *_: None)
+        signal.signal(number, _ignore_signal)
     for fd in (requests_fd, replies_fd, stops_fd):
         os.set_inheritable(fd, False)
         keep_from_children(fd)
