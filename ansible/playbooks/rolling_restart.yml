@@ -41,3 +41,12 @@
         name: fusee.cluster.fusee
         tasks_from: restart
       when: not ansible_check_mode
+
+- name: Finish the restarts
+  hosts: fusee
+  gather_facts: false
+  tasks:
+    - name: Check that every host has finished
+      ansible.builtin.import_role:
+        name: fusee.cluster.fusee
+        tasks_from: restarted

@@ -50,6 +50,11 @@
   become: true
   any_errors_fatal: true
   tasks:
+    - name: Check that every host has finished
+      ansible.builtin.import_role:
+        name: fusee.cluster.fusee
+        tasks_from: restarted
+
     - name: Finalize the upgrade if asked to
       ansible.builtin.import_role:
         name: fusee.cluster.fusee

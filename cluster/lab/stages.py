@@ -175,7 +175,7 @@ def unreachable(lab: Lab) -> str:
     stop_ssh = (FIRST_DRAIN, lambda: second.run(STOP_SSH))
     with lab.load() as load:
         try:
-            play("rolling_upgrade", trigger=stop_ssh, refusal="Neither it nor a later host")
+            play("rolling_upgrade", trigger=stop_ssh, refusal="so no later host was stopped")
         finally:
             second.run("systemctl start ssh")
         interrupted = lab.pids()

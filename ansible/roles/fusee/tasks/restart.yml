@@ -1,18 +1,14 @@
 ---
+- name: Check the earlier hosts
+  ansible.builtin.import_tasks: restarted.yml
+  vars:
+    fusee_expected: "{{ ansible_play_hosts_all[:ansible_play_hosts_all.index(inventory_hostname)] }}"
+
 # The command refuses if the others would not form a quorum. A primary hands over first.
 - name: Drain the replica
   ansible.builtin.command:
     argv: ["{{ fusee_cli }}", node, drain, --replica, "{{ fusee_me.name }}", --seed, "{{ fusee_seeds | join(',') }}"]
   changed_when: true
-  ignore_unreachable: true
-  register: fusee_drain
-
-- name: Stop at a host that does not answer
-  ansible.builtin.fail:
-    msg: >-
-      {{ inventory_hostname }} is unreachable by SSH. Neither it nor a later host was stopped. Bring it
-      back and run this again.
-  when: fusee_drain is unreachable
 
 - name: Give the load balancer time to notice
   ansible.builtin.wait_for:
@@ -80,3 +76,7 @@
     until: healthy
     timeout: "{{ fusee_timeout_s }}"
     advice: Later hosts were not changed. Follow the advice below, then run this again.
+
+- name: Record the restart
+  ansible.builtin.set_fact:
+    fusee_restarted: true

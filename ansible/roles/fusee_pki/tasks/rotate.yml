@@ -33,6 +33,11 @@
     name: "{{ fusee_me.name }}"
     endpoint: "{{ fusee_me.peer }}"
 
+- name: Keep the old authority if a host has dropped out
+  ansible.builtin.fail:
+    msg: A host did not get its new certificate. Bring it back and run this again.
+  when: ansible_play_hosts | length < fusee_members | length
+
 - name: Trust only the new authority
   ansible.builtin.copy:
     content: "{{ [fusee_pki_authority] | fusee.cluster.trust_bundle }}"
