@@ -27,11 +27,11 @@ from fusee.node.member_log import MemberLog
 from fusee.node.node_thread import NodeThread
 from fusee.runtime.config import EngineConfig
 from fusee.store.stores import StoreFiles
-from tests.budgets.test_local import COUNT, SIZES, TimedDevice, chain
+from tests.budgets.test_local import COUNT, chain
 from tests.support.call_counts import CallCounts, counted_calls
 from tests.support.clusters import found
 from tests.support.counting import count_up
-from tests.support.virtual_time import VirtualClock, VirtualTimeLoop
+from tests.support.virtual_time import SIZES, TimedDevice, VirtualClock, VirtualTimeLoop
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -158,11 +158,11 @@ def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCount
 
 
 def test_a_replicated_step_keeps_its_budget(tmp_path: Path) -> None:
-    calls_of(chain, tmp_path).check(COUNT, own_max=385, total_max=490)
+    calls_of(chain, tmp_path).check(COUNT, own_max=375, total_max=475)
 
 
 def test_an_idle_group_keeps_its_budget_and_wakes_no_engine(tmp_path: Path) -> None:
     counts = calls_of(lambda _: asyncio.sleep(IDLE_S), tmp_path)
 
     assert not [name for name in counts.own if name.startswith("embed/pump.py")]
-    counts.check(IDLE_S, own_max=9_000, total_max=11_000)
+    counts.check(IDLE_S, own_max=7_500, total_max=9_000)
