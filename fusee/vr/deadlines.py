@@ -3,7 +3,7 @@
 The driver calls `on_tick` by the time that `next_tick_ns` names, after it has read every ready
 socket: a replica that woke late must hear before it judges. Additional ticks do no harm.
 
-A replica at rest needs one tick for each heartbeat. While it waits for anything, it ticks and
+A replica at rest ticks at most once a heartbeat. While it waits for anything, it ticks and
 repeats its messages at the shortest interval, so that no failover or repair is slow (N-17).
 """
 
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
 HEARTBEAT_NS_MAX: Final = 100_000_000
 """Operators judge a backup by the age of its last answer, however long the silence timeout is."""
+BACKUP_BEATS: Final = 3
+"""A backup at rest ticks once in so many heartbeats: it only has to notice that they have ended."""
 
 
 def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
@@ -45,7 +47,7 @@ def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
 def next_tick_ns(state: ReplicaState, now_ns: int) -> int:
     """Return when the next tick is due, unless another input comes first."""
     if _is_at_rest(state, now_ns):
-        return state.beat_ns + heartbeat_ns(state)
+        return state.beat_ns + heartbeat_ns(state) * (1 if state.is_primary else BACKUP_BEATS)
     return now_ns + state.timing.heartbeat_ns // 2
 
 
@@ -65,7 +67,8 @@ def _is_at_rest(state: ReplicaState, now_ns: int) -> bool:
     if state.is_primary:
         return state.announced_op == state.head_op and not _has_late_backup(state, now_ns)
     silent_ns = now_ns - state.heard_ns.get(state.primary, now_ns)
-    return silent_ns + heartbeat_ns(state) < silence_ns(state) and now_ns >= state.suspect_until_ns
+    is_timeout_near = silent_ns + BACKUP_BEATS * heartbeat_ns(state) >= silence_ns(state)
+    return not is_timeout_near and now_ns >= state.suspect_until_ns
 
 
 def _has_late_backup(state: ReplicaState, now_ns: int) -> bool:

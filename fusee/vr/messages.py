@@ -63,7 +63,7 @@ class PrepareOk(Message, frozen=True, tag=2):
     echo_ns: int = 0
     """`sent_ns` of the newest heartbeat that was heard; 0 if this answers none."""
     lag_ns: int = 0
-    """How late the sender's loop wakes, but for one time in a thousand."""
+    """How late the sender's loop wakes, but for a dozen times a minute."""
     echo_us: int = 0
     """What the sender's wall clock said when it heard that heartbeat; 0 where it does not tell."""
     has_room: bool = False

@@ -65,7 +65,7 @@ def test_an_idle_node_wakes_seldom_and_publishes_nothing(desks):
     primary.group.times.run(3_000)
 
     assert primary.alarms - before[0][0] <= 31
-    assert backup.alarms - before[1][0] <= 31
+    assert backup.alarms - before[1][0] <= 11
     assert primary.node.news is before[0][1]
     assert backup.node.news is before[1][1]
 
