@@ -14,24 +14,8 @@ LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 """A cluster's or a replica's name: one part of a DNS name, which is what certificates carry."""
 
 
-def check_id(value: str, what: str = "workflow ID") -> str:
+def check_id(value: str, what: str = "workflow ID", limit: int = ID_BYTES_MAX) -> str:
     """Return the ID. Raises `ValueError` unless it is 1 to 512 bytes, not blank, without NUL."""
-    return _check(value, what, ID_BYTES_MAX)
-
-
-def check_name(value: str, what: str = "name") -> str:
-    """Return the name. Raises `ValueError` unless it is 1 to 256 bytes, not blank, without NUL."""
-    return _check(value, what, NAME_BYTES_MAX)
-
-
-def check_ordinal(value: int | None) -> int | None:
-    """Return which run of an ID is meant, None for the newest. Raises `ValueError`."""
-    if value is not None and (type(value) is not int or not 0 < value <= ORDINAL_MAX):
-        raise ValueError(f"ordinal={value!r}: runs of an ID are counted from 1")
-    return value
-
-
-def _check(value: str, what: str, limit: int) -> str:
     if not isinstance(value, str):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"the {what} is of type {type(value).__name__}; pass a str")
     # Most are short and ASCII, and isascii, len and find are all this costs then.
@@ -53,3 +37,15 @@ def _check(value: str, what: str, limit: int) -> str:
     if "\0" in value:
         raise ValueError(f"the {what} {value[:40]!r} holds a NUL character; remove it")
     return str(value)
+
+
+def check_name(value: str, what: str = "name") -> str:
+    """Return the name. Raises `ValueError` unless it is 1 to 256 bytes, not blank, without NUL."""
+    return check_id(value, what, NAME_BYTES_MAX)
+
+
+def check_ordinal(value: int | None) -> int | None:
+    """Return which run of an ID is meant, None for the newest. Raises `ValueError`."""
+    if value is not None and (type(value) is not int or not 0 < value <= ORDINAL_MAX):
+        raise ValueError(f"ordinal={value!r}: runs of an ID are counted from 1")
+    return value

@@ -280,20 +280,12 @@ class Client:
         assert isinstance(answer, bytes)
         return answer
 
-    async def _find(
-        self, workflow_id: str, ordinal: int | None, *, goes_on: bool = False
-    ) -> Run | Finished:
-        """Return a run; with `goes_on` one that continues it will do where it is gone (CN-4)."""
-        self._check_usable()
-        found = self.core.table.find(workflow_id, ordinal)
-        if found is None and goes_on:
-            found = self.core.table.follow(workflow_id, ordinal)
-        if found is None:
-            error = messages.not_found(self.core.table, workflow_id, ordinal)
-            await self.committed(self.core.log.appended)
-            await self._confirmed()
-            raise error
-        return found
+    async def _not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
+        """Return the error for a run that is not there, once that fact is durable."""
+        error = messages.not_found(self.core.table, workflow_id, ordinal)
+        await self.committed(self.core.log.appended)
+        await self._confirmed()
+        return error
 
     async def _show(self, request: requests.Show) -> tuple[views.RunInfo, list[views.JournalEntry]]:
         def look(found: Run | Finished) -> tuple[views.RunInfo, list[views.JournalEntry]]:
@@ -308,7 +300,11 @@ class Client:
     async def _view(
         self, workflow_id: str, ordinal: int | None, look: Callable[[Run | Finished], T]
     ) -> T:
-        seen = look(found := await self._find(workflow_id, ordinal))
+        self._check_usable()
+        found = self.core.table.find(workflow_id, ordinal)
+        if found is None:
+            raise await self._not_found(workflow_id, ordinal)
+        seen = look(found)
         await self.committed(_ticket_of(found))
         await self._confirmed()
         return seen
@@ -347,16 +343,17 @@ class Client:
             asking.cancel()
 
     async def _result(self, request: requests.Result) -> tuple[int, Closed]:
-        workflow_id, timeout_s = request.workflow_id, request.timeout_s
-        found = await self._find(workflow_id, request.ordinal, goes_on=True)
-        ordinal, ending = request.ordinal or found.ordinal, self._end_of(found)
-        del found  # Who waits must not keep a run in memory (PK-5).
-        closed = await (ending if timeout_s is None else within(ending, timeout_s, workflow_id))
-        return ordinal, closed
-
-    async def _end_of(self, found: Run | Finished) -> Closed:
-        """Wait for the end of a run, or of the last of those that continue it."""
-        table = self.core.table
+        """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
+        self._check_usable()
+        table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
+        found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
+        if found is None:
+            raise await self._not_found(workflow_id, asked)
+        ordinal = asked or found.ordinal
+        if request.timeout_s is not None:
+            del found
+            unlimited = self._result(requests.Result(workflow_id, ordinal))
+            return await within(unlimited, request.timeout_s, workflow_id)
         while True:
             key = found.workflow_id, found.ordinal
             if found.closed_status is None:
@@ -383,7 +380,7 @@ class Client:
             found, following = following, None
         if found.closed_status is _FAILED:
             self._unheard.hear(f"{found.workflow_id}/{found.ordinal}")
-        return found.closed()
+        return ordinal, found.closed()
 
 
 def _ticket_of(found: Run | Finished) -> Ticket:

@@ -25,6 +25,7 @@ from fusee.engine.commitlog import Stopped
 from fusee.engine.core import Core
 from fusee.engine.run import Run
 from fusee.engine.steps import keep_arrived
+from fusee.io import fork
 from fusee.io.attempt import tell_cut_off
 from fusee.io.step_runner import StepRunner
 from fusee.io.wakeup import wake_loop
@@ -90,6 +91,7 @@ class Life:
         self.services: list[Service] = []
         """Those that have started, in that order."""
         self._closed = False
+        self._generation = fork.generation
         self._end: asyncio.Future[None] = loop.create_future()
         self.was_opened = False
         """Whether opening succeeded; true also after the end."""
@@ -239,7 +241,7 @@ class Life:
             raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
         if self._closed or not self.was_opened:
             raise EngineStopped("the engine is closed")
-        if self.assembly.directory is not None:
+        if fork.generation != self._generation and self.assembly.directory is not None:
             self.assembly.directory.check_owner()
         loop = asyncio.get_running_loop()
         if loop is not self.loop:

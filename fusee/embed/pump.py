@@ -74,7 +74,7 @@ class Pump:
     def wake(self) -> None:
         """Run soon, on the application's loop. Called there only."""
         if not self._scheduled and not self._closed:
-            self._scheduled = True
+            self._scheduled = self._core.is_awake = True
             self._loop.call_soon(self._run)
 
     def run_after(self, callback: Callable[[*Args], None], *args: *Args) -> None:
@@ -87,7 +87,8 @@ class Pump:
         if self._scheduled:
             callback(*args)
             return
-        self._scheduled, self._core.has_answered = True, False
+        self._scheduled = self._core.is_awake = True
+        self._core.has_answered = False
         try:
             callback(*args)
         except BaseException:
@@ -127,7 +128,7 @@ class Pump:
         core, node, gathering = self._core, self._node, self._gathering
         ready, timers, due = core.ready, core.timers, core.parking.due
         turns_left = self.turns_max
-        core.turning, core.has_answered = True, False
+        core.has_answered = False
         while True:
             if timers.live or due:
                 fire_timers(core, self.turns_max)
@@ -154,7 +155,7 @@ class Pump:
                 goes_on = flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
             if not goes_on or core.draining:
                 break
-        core.turning = self._scheduled = False
+        core.is_awake = self._scheduled = False
         if timers.live:
             self._arm_timer()
         if ((ready or due) and not (core.draining or node.is_full)) or node.can_flush:

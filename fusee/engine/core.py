@@ -68,6 +68,7 @@ class Core:
         "has_answered",
         "held_told",
         "held_until_us",
+        "is_awake",
         "journal_limits",
         "load_program",
         "log",
@@ -82,7 +83,6 @@ class Core:
         "storage_full",
         "table",
         "timers",
-        "turning",
         "unwilling",
         "wake",
         "waking",
@@ -125,8 +125,8 @@ class Core:
         """For good: no role changes that any more."""
         self.waking: Waking | None = None
         """The runs of a new reign that are still to be brought back."""
-        self.turning = False
-        """The owner is in its loop over ready runs and needs no waking."""
+        self.is_awake = False
+        """The owner runs turns now or is about to, and needs no waking."""
         self.has_answered = False
         """A caller was answered since the owner last reset this, and needs the event loop."""
         self.watch = TurnWatch()
@@ -175,7 +175,7 @@ class Core:
         if not run.queued and not self.draining:
             run.queued = True
             self.ready.append(run)
-            if not self.turning:
+            if not self.is_awake:
                 self.wake()
 
     def drain(self) -> None:
@@ -206,8 +206,8 @@ class Core:
     def unload(self, run: Run) -> None:
         """Take the code of a run out of memory. Nothing is recorded, no effect of it runs."""
         program, run.program = run.program, None
-        if program is not None:
-            self._unwind(run, program)
+        if program is not None and (refused := program.evict()):
+            self._tell_unwilling(run, refused)
         self._forget(run)
 
     def detach(self, run: Run) -> None:
@@ -220,11 +220,13 @@ class Core:
     def unwind_some(self, programs_max: int) -> bool:
         """Unwind some of the code that was detached; return whether there is more."""
         for _ in range(min(programs_max, len(self.detached))):
-            self._unwind(*self.detached.popleft())
+            run, program = self.detached.popleft()
+            self._tell_unwilling(run, program.evict())
         return bool(self.detached)
 
-    def _unwind(self, run: Run, program: Program) -> None:
-        for name in program.evict():
+    def _tell_unwilling(self, run: Run, names: list[str]) -> None:
+        """Count and log the tasks of a run that refused to unwind."""
+        for name in names:
             self.unwilling += 1
             if self.unwilling.bit_count() == 1:  # Ever more rarely: it may be so at each parking.
                 text = (

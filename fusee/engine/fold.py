@@ -226,7 +226,18 @@ class Fold:
             number += 1
             # A start that waited for the disk may tell of an earlier moment (FR-1).
             last_us = max(last_us, at_us)
-            self._new[key] = _new_row(number, key, shard, last_us, started, continues)
+            self._new[key] = RunRow(
+                number,
+                *key,
+                shard,
+                started.workflow,
+                started.version,
+                request_tag(started.request_id),
+                last_us,
+                started.retention_s,
+                inherits=int(continues),
+                search=attributes_text(started.attributes) if started.attributes else "",
+            )
         self.state = msgspec.structs.replace(
             self.state, last_number=number, last_started_us=last_us
         )
@@ -286,23 +297,6 @@ def _beginning(group: Group) -> tuple[Started, bool]:
     if not isinstance(record, Started):
         raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
     return record, Continues in map(type, rest)
-
-
-def _new_row(
-    number: int, key: RunKey, shard: int, started_us: int, started: Started, continues: bool
-) -> RunRow:
-    return RunRow(
-        number,
-        *key,
-        shard,
-        started.workflow,
-        started.version,
-        request_tag(started.request_id),
-        started_us,
-        started.retention_s,
-        inherits=int(continues),
-        search=attributes_text(started.attributes) if started.attributes else "",
-    )
 
 
 def _grow(row: RunRow, groups: list[Group]) -> Change:

@@ -81,37 +81,23 @@ def _beginning(group: bytes | memoryview) -> tuple[Started, Continues | None]:
     return started, continues if isinstance(continues, Continues) else None
 
 
-class Signals:
+class Signals(msgspec.Struct, eq=False):
     """Signals of one run: what arrived, what is unread by name, who waits for which."""
 
-    __slots__ = (
-        "count",
-        "ids",
-        "received",
-        "refused_by",
-        "told",
-        "unfit",
-        "unread",
-        "unread_bytes",
-        "waiting",
-        "withheld",
-    )
-
-    def __init__(self) -> None:
-        self.count = 0
-        self.ids: dict[str, bytes] = {}
-        self.received: dict[int, SignalReceived] = {}
-        self.unread: dict[str, deque[SignalReceived]] = {}
-        self.unfit: list[SignalReceived] = []
-        """Unread too, but not what the code waits for: kept for a wait of another type."""
-        self.refused_by: dict[str, set[object]] = {}
-        """By name, the codecs that can read none of `unfit`: their waits need not try again."""
-        self.told: set[int] = set()
-        """The signals of which the log has said that they do not fit."""
-        self.unread_bytes = 0
-        self.waiting: dict[str, deque[Wait]] = {}
-        self.withheld = False
-        """Whether the log has told that a wait is not given its signal (CN-6)."""
+    count: int = 0
+    ids: dict[str, bytes] = {}
+    received: dict[int, SignalReceived] = {}
+    unread: dict[str, deque[SignalReceived]] = {}
+    unfit: list[SignalReceived] = []
+    """Unread too, but not what the code waits for: kept for a wait of another type."""
+    refused_by: dict[str, set[object]] = {}
+    """By name, the codecs that can read none of `unfit`: their waits need not try again."""
+    told: set[int] = set()
+    """The signals of which the log has said that they do not fit."""
+    unread_bytes: int = 0
+    waiting: dict[str, deque[Wait]] = {}
+    withheld: bool = False
+    """Whether the log has told that a wait is not given its signal (CN-6)."""
 
     def add(self, record: SignalReceived, *, unread: bool = True) -> None:
         """A signal was recorded."""

@@ -246,7 +246,7 @@ class RunTable:
 
     def add(self, workflow_id: str, started: Started | None) -> Run:
         """Begin the next run of an ID; the one before it must have closed."""
-        before = self.latest(workflow_id)
+        before = None if workflow_id == self._absent[0] else self.latest(workflow_id)
         if before is None:
             ordinal = self._absent[1] + 1
         else:

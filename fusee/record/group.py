@@ -19,7 +19,9 @@ import msgspec
 from fusee.record.kinds import AnyRecord
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
+
+    from fusee.base.ids import ShardId
 
 STARTS = 1
 """Mark: the group begins a run."""
@@ -91,6 +93,14 @@ def encode_section(groups: Sequence[bytes | memoryview]) -> bytes:
     if len(groups) == 1:
         return SECTION_OF_ONE + groups[0]
     return b"".join((_ARRAY32, len(groups).to_bytes(4, "big"), *groups))
+
+
+def encode_sections(groups: Mapping[ShardId, Sequence[bytes]]) -> list[tuple[ShardId, bytes]]:
+    """Return the section of each shard, in ascending order of shard."""
+    return [
+        (shard, b"".join((_ARRAY32, len(of_shard).to_bytes(4, "big"), *of_shard)))
+        for shard, of_shard in sorted(groups.items())
+    ]
 
 
 def join_sections(parts: Sequence[bytes | memoryview]) -> bytes:

@@ -20,6 +20,7 @@ import types
 import typing
 from collections import abc
 from inspect import Parameter
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 import msgspec
@@ -40,6 +41,7 @@ _VAR_KEYWORD = "**"
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _AWAITABLE_NAMES = ("Future", "Task")
 _read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_value_of = itemgetter(1)
 _Placed = list[tuple["_Param", Any]]
 
 
@@ -179,7 +181,13 @@ class CallSignature:
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """Return the payload and the arguments to call the function with later."""
         if not kwargs and (tuple(map(type, args)) in self._plain_shapes or self._is_plain(args)):
-            return self._write(dict(zip(self._names, args))), args, kwargs  # noqa: B905
+            try:
+                data = write(dict(zip(self._names, args))) if args else b""  # noqa: B905
+            except Exception:
+                pass
+            else:
+                if len(data) <= self._limit:
+                    return data, args, kwargs
         placed = self._place(args, kwargs)
         lowered = self._lower(placed)
         data = self._write(lowered)
@@ -215,6 +223,8 @@ class CallSignature:
             else:
                 # The code's own object belongs to all runs and replays.
                 placed.append((param, self._copy(param, param.default)))
+        if len(self._positional) == len(self._params):
+            return tuple(map(_value_of, placed)), {}
         return _as_call(placed)
 
     # ------------------------------------------------------------ parts

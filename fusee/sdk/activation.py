@@ -170,7 +170,8 @@ class Activation:
         coroutine = self._workflow.fn(Context(self, identity), *args, **kwargs)
         self._main = self.loop.create_task(coroutine, name=facts.workflow, context=self._variables)
         self.loop.turn()
-        self._after_turn()
+        if self._main.done() or self.loop.errors or self.continued_at is not None:
+            self._after_turn()
 
     def deliver(self, arrival: Arrival) -> None:
         """Hand over one outcome and run the code until it waits again."""

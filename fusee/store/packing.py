@@ -11,9 +11,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.engine.fold import no_pause, paced
+
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Iterable
+    from collections.abc import Callable, Sequence
+
+Row = tuple[tuple[int, ...], tuple[bytes, ...]]
+"""The integers of a row, and then its texts and blobs."""
 
 _DIGITS = 20
 
@@ -21,12 +26,12 @@ _DIGITS = 20
 class Packing:
     """The layout of rows: so many integers, then so many texts, then so many blobs.
 
-    `sql` is a SELECT of these columns in this order, with the parameters that `Packed` brings.
+    `sql` is a SELECT of these columns in this order, with the parameters that `execute` binds.
     """
 
     def __init__(self, integers: int, texts: int = 0, blobs: int = 0) -> None:
         others = texts + blobs
-        self.format = b"%020d" * (integers + 2 * others)
+        self._format = b"%020d" * (integers + 2 * others)
         row_bytes = _DIGITS * (integers + 2 * others)
 
         def number(column: int) -> str:
@@ -44,30 +49,26 @@ class Packing:
             f"SELECT {', '.join(columns)} FROM rows"
         )
 
-
-class Packed:
-    """Rows on their way into one statement."""
-
-    def __init__(self, packing: Packing) -> None:
-        self._format = packing.format
-        self._numbers: list[bytes] = []
-        self._others: list[bytes] = []
-        self._start = 1
-
-    def add(self, integers: Iterable[int], others: Iterable[bytes] = ()) -> None:
-        """Add a row: its integers, and then its texts and blobs."""
-        numbers = [*integers]
-        for value in others:
-            size = len(value)
-            numbers += self._start, size
-            self._start += size
-            self._others.append(value)
-        self._numbers.append(self._format % tuple(numbers))
-
-    def execute(self, connection: sqlite3.Connection, sql: str) -> None:
-        """Carry out a statement made with `Packing.sql`, if there are rows."""
-        if self._numbers:
-            # Of an empty blob every part is NULL.
-            others = b"".join(self._others) or b"\0"
-            digits, count = b"".join(self._numbers), len(self._numbers)
-            connection.execute(sql, {"digits": digits, "others": others, "count": count})
+    def execute(
+        self,
+        connection: sqlite3.Connection,
+        sql: str,
+        rows: Sequence[Row],
+        pause: Callable[[], None] = no_pause,
+    ) -> None:
+        """Carry out a statement made with `sql` for some rows, if there are any."""
+        if not rows:
+            return
+        digits: list[bytes] = []
+        others: list[bytes] = []
+        start = 1
+        for integers, values in paced(rows, pause):
+            numbers = [*integers]
+            for size in map(len, values):
+                numbers += start, size
+                start += size
+            others += values
+            digits.append(self._format % tuple(numbers))
+        # Of an empty blob every part is NULL.
+        joined = b"".join(others) or b"\0"
+        connection.execute(sql, {"digits": b"".join(digits), "others": joined, "count": len(rows)})

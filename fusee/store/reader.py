@@ -109,7 +109,8 @@ class Reader:
         id_hash = hash_of_id(workflow_id)
         found = self._ask(_ORDINALS, {"id": workflow_id, "hash": id_hash})
         newest, newest_twin, gone, gone_twin, checksum = found
-        self._check_same((newest, gone), (newest_twin, gone_twin), workflow_id)
+        if newest != newest_twin or gone != gone_twin:
+            raise self._damaged_index(workflow_id)
         if gone is not None:
             self._read(check_row, GoneRow(id_hash, gone), checksum)
         return max(newest or 0, gone or 0)
@@ -187,13 +188,13 @@ class Reader:
     def _ask_twice(self, query: str, workflow_id: str, value: int) -> Any:
         """Return what both indexes say."""
         one, twin = self._ask(query, {"id": workflow_id, "value": value})
-        self._check_same(one, twin, workflow_id)
+        if one != twin:
+            raise self._damaged_index(workflow_id)
         return one
 
-    def _check_same(self, one: object, twin: object, workflow_id: str) -> None:
-        if one != twin:
-            self._on_damage()
-            raise RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
+    def _damaged_index(self, workflow_id: str) -> RunStoreDamaged:
+        self._on_damage()
+        return RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
 
     def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call what may meet damage, and take note of that."""

@@ -20,7 +20,7 @@ from fusee.engine.fold import RunRow, checksum_of, digest_of, no_pause, paced
 from fusee.engine.retention import GoneRow
 from fusee.record.kinds import Status
 from fusee.store.attributes import ROWS_AT_ONCE_MAX, write_attributes
-from fusee.store.packing import Packed, Packing
+from fusee.store.packing import Packing, Row
 from fusee.store.schema import HEAD_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -187,7 +187,9 @@ def write_runs(
     pause: Callable[[], None] = no_pause,
 ) -> None:
     """Write what a fold has changed."""
-    new, grown, chunks = Packed(_NEW), Packed(_GROWN), Packed(_CHUNKS)
+    new: list[Row] = []
+    grown: list[Row] = []
+    chunks: list[Row] = []
     described: list[Change] = []
     for change in paced(changes, pause):
         row, start, journal = change.row, change.start, change.journal
@@ -195,17 +197,17 @@ def write_runs(
             described.append(change)
         head = journal
         if row.journal_bytes > HEAD_BYTES_MAX:
-            chunks.add((row.number, start), (journal,))
+            chunks.append(((row.number, start), (journal,)))
             head = b""
         integers = (row.number, checksum_of(change.digest), *_grown_of(row))
         if start:
-            grown.add(integers, (head,))
+            grown.append((integers, (head,)))
         else:
             texts = map(str.encode, _texts_of(row))
-            new.add((*integers, *_once_of(row)), (*texts, head))
-    new.execute(connection, _INSERT)
-    grown.execute(connection, _UPDATE)
-    chunks.execute(connection, _ADD_CHUNKS)
+            new.append((integers + _once_of(row), (*texts, head)))
+    _NEW.execute(connection, _INSERT, new, pause)
+    _GROWN.execute(connection, _UPDATE, grown, pause)
+    _CHUNKS.execute(connection, _ADD_CHUNKS, chunks, pause)
     write_attributes(connection, described)
 
 
@@ -251,10 +253,10 @@ def read_all_gone(
 
 def write_gone(connection: sqlite3.Connection, rows: Iterable[tuple[GoneRow, int]]) -> None:
     """Write the last ordinals of IDs."""
-    packed = Packed(_GONE)
-    for row, digest in rows:
-        packed.add((row.id_hash, row.ordinal, checksum_of(digest)))
-    packed.execute(connection, _PUT_GONE)
+    gone: list[Row] = [
+        ((row.id_hash, row.ordinal, checksum_of(digest)), ()) for row, digest in rows
+    ]
+    _GONE.execute(connection, _PUT_GONE, gone)
 
 
 _Item = TypeVar("_Item")

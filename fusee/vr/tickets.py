@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, cast
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.record.group import SECTION_OF_ONE, encode_section
+from fusee.record.group import SECTION_OF_ONE, encode_sections
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -98,7 +98,7 @@ class Tickets:
         for _, shard, group in waiting[:count]:
             by_shard.setdefault(shard, []).append(group)
         del waiting[:count]
-        return [(shard, encode_section(by_shard[shard])) for shard in sorted(by_shard)]
+        return encode_sections(by_shard)
 
     def _cut(self) -> tuple[int, int]:
         """Return how many groups, and bytes, fit in one batch without splitting a ticket."""

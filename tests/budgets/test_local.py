@@ -50,8 +50,8 @@ async def many_runs(engine: Engine) -> None:
 
 
 def test_a_step_of_a_chain_keeps_its_budget(tmp_path: Path) -> None:
-    calls_of(chain, tmp_path).check(COUNT, own_max=62, total_max=70)
+    calls_of(chain, tmp_path).check(COUNT, own_max=57, total_max=60)
 
 
 def test_a_run_of_one_step_keeps_its_budget(tmp_path: Path) -> None:
-    calls_of(many_runs, tmp_path).check(COUNT, own_max=150, total_max=182)
+    calls_of(many_runs, tmp_path).check(COUNT, own_max=123, total_max=156)
