@@ -16,7 +16,7 @@ from fusee.vr.asking import ask
 from fusee.vr.deciding import beat
 from fusee.vr.leaving import patience_ns, silence_ns, would_leave
 from fusee.vr.mending import is_missing
-from fusee.vr.patience import abdication_ns, judge
+from fusee.vr.patience import abdication_ns, judge, leave_ns
 from fusee.vr.promises import may_speak
 from fusee.vr.reads import quorum_ns
 from fusee.vr.state import ReplicaStatus
@@ -106,7 +106,7 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
         backoff.decay(state, now_ns)
         beat(state, now_ns, ready)
         ask(state, now_ns, ready)
-    elif now_ns > since_ns + 2 * abdicate_ns and would_leave(state, now_ns, ready):
+    elif now_ns > since_ns + leave_ns(state) and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)  # SD-2
 
 

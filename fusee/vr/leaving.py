@@ -59,10 +59,13 @@ def asks(state: ReplicaState, slot: int, now_ns: int) -> bool:
 def silence_ns(state: ReplicaState) -> int:
     """How long this backup waits for its primary.
 
-    A paused process keeps its connections. So back-off applies only while the primary is
-    connected, and never delays the replacement of one that was killed (N-14).
+    Back-off applies only to a primary that may be paused (N-14). One without a connection was
+    killed or is cut off. One that has asked to leave since its last heartbeat has abdicated.
     """
-    backoff_ns = backoff.timeout_ns(state) if state.primary in state.connected else 0
+    primary = state.primary
+    has_abdicated = state.leaving.get(primary, -1) >= state.heard_ns.get(primary, 0)
+    may_be_paused = primary in state.connected and not has_abdicated
+    backoff_ns = backoff.timeout_ns(state) if may_be_paused else 0
     return max(_staggered(state, state.silence_ns), backoff_ns)
 
 

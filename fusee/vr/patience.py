@@ -41,3 +41,12 @@ def abdication_ns(state: ReplicaState) -> int:
     """Return how long a primary goes on without a quorum: two thirds of the silence (SD-1)."""
     silence_ns = max(state.silence_ns, backoff.timeout_ns(state))
     return silence_ns * state.timing.quorum_ns // state.timing.silence_ns
+
+
+def leave_ns(state: ReplicaState) -> int:
+    """Return after how long without a quorum a primary asks to leave its view (SD-2).
+
+    Back-off does not lengthen the part after abdication: no pause is survived by then.
+    """
+    timing = state.timing
+    return abdication_ns(state) + state.silence_ns * timing.quorum_ns // timing.silence_ns
