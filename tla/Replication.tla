@@ -12,6 +12,7 @@ EXTENDS Naturals, Sequences, FiniteSets
 
 CONSTANTS ViewMax, OpMax, \* views, and the length of logs
           DamagedMax,     \* members at a time with a batch that they cannot read
+          Run,            \* so many batches in a row are damaged at once
           Bug             \* the rule that is taken away, "none" for none
 
 Members == 0..2
@@ -33,6 +34,7 @@ vars == <<view, log, bracket, saved, told, left, acks>>
 Prefix(batches, n) == SubSeq(batches, 1, n)
 IsPrefix(a, b) == Len(a) <= Len(b) /\ Prefix(b, Len(a)) = a
 Max(set) == CHOOSE x \in set : \A y \in set : y <= x
+Min(set) == CHOOSE x \in set : \A y \in set : y >= x
 
 (* A batch is <<view, which>>. With all before it, it is what its hash says. *)
 NewLog(v, start, batches) == [
@@ -40,8 +42,8 @@ NewLog(v, start, batches) == [
     start |-> start,            \* vouch: the log that this view began with
     batches |-> batches,
     written |-> Len(batches),   \* so many are on the disk
-    damaged |-> 0,              \* this one cannot be read there
-    doubt |-> 0]                \* nobody can say whether this one was there (S-11)
+    damaged |-> {},             \* these cannot be read there
+    doubt |-> {}]               \* nobody can say whether these were there (S-11)
 None == NewLog(0, <<>>, <<>>)
 
 StartIn(v) ==
@@ -60,7 +62,7 @@ IsNormal(m) == log[m].view = view[m]
 
 (* The next value of `acks` when a member's disk holds this log (G-3).       *)
 Acknowledge(m, l) ==
-    LET whole == IF l.damaged > 0 THEN l.damaged - 1 ELSE l.written
+    LET whole == IF l.damaged # {} THEN Min(l.damaged) - 1 ELSE l.written
         batches == Prefix(l.batches, IF Bug = "ack_from_memory" THEN Len(l.batches) ELSE whole)
     IN IF Len(batches) <= Len(acks[l.view][m]) THEN acks
        ELSE [acks EXCEPT ![l.view][m] = batches]
@@ -89,24 +91,47 @@ Write(m) ==
     /\ IsNormal(m) \/ Bug = "ack_after_report"
     /\ log[m].written < Len(log[m].batches)
     /\ LET op == log[m].written + 1
-       IN log' = [log EXCEPT ![m] = [@ EXCEPT !.written = op, !.doubt = IF @ = op THEN 0 ELSE @]]
+       IN log' = [log EXCEPT ![m] = [@ EXCEPT !.written = op, !.doubt = @ \ {op}]]
     /\ acks' = Acknowledge(m, log'[m])
     /\ UNCHANGED <<view, bracket, saved, told, left>>
 
 (* Somebody can give the body.                                               *)
 IsReadable(batches, op) ==
-    {m \in Members : IsPrefix(Prefix(batches, op), log[m].batches) /\ log[m].damaged # op} # {}
+    {m \in Members : IsPrefix(Prefix(batches, op), log[m].batches) /\ op \notin log[m].damaged} # {}
+
+(* Only the batch after a damaged one tells which it was: a gap closes from  *)
+(* its end (H-9).                                                            *)
+Unnamed(l) == {op \in l.damaged : op + 1 \in l.damaged}
 
 Repair(m) ==
-    /\ log[m].damaged > 0 /\ IsReadable(log[m].batches, log[m].damaged)
-    /\ log' = [log EXCEPT ![m].damaged = 0]
+    /\ \E op \in log[m].damaged \ Unnamed(log[m]) :
+        /\ IsReadable(log[m].batches, op)
+        /\ log' = [log EXCEPT ![m].damaged = @ \ {op}]
     /\ acks' = IF IsNormal(m) THEN Acknowledge(m, log'[m]) ELSE acks
     /\ UNCHANGED <<view, bracket, saved, told, left>>
 
+(* H-12: nobody has acknowledged more than the primary has ordered by now.   *)
+LimitDoubt(m) ==
+    LET v == log[m].view
+        heads == IF Bug = "doubt_ended_by_old_head"
+                 THEN {Len(t.batches) : t \in {t \in told : t.view = v}}
+                 ELSE {Len(log[p].batches) : p \in {p \in {Primary(v)} : view[p] = v /\ IsNormal(p)}}
+    IN /\ \E head \in heads : log' = [log EXCEPT ![m].doubt = {op \in @ : op <= head}]
+       /\ UNCHANGED <<view, bracket, saved, told, left, acks>>
+
 (* ------------------------------------------------------------ view change *)
 
+(* H-10: a log is reported up to its first gap, and the rest is in doubt.    *)
+Reported(l) ==
+    IF Unnamed(l) = {} THEN l
+    ELSE LET op == Min(Unnamed(l))
+         IN [l EXCEPT !.batches = Prefix(@, op - 1), !.written = op - 1,
+                      !.damaged = {d \in @ : d < op},
+                      !.doubt = IF Bug = "gap_is_nack" THEN @ ELSE @ \cup op..Len(l.batches)]
+
 (* While it is in a view that has not begun for it, a member reports its log. *)
-Reports(v, m) == IF view[m] = v /\ ~IsNormal(m) /\ bracket[m] = None THEN log[m] ELSE left[v][m]
+Reports(v, m) ==
+    IF view[m] = v /\ ~IsNormal(m) /\ bracket[m] = None THEN Reported(log[m]) ELSE left[v][m]
 
 (* The next value of `left`. What nobody will read any more is forgotten.    *)
 Leave(m) == [v \in Views |-> [n \in Members |->
@@ -130,15 +155,15 @@ Choice(said, from) ==
         inside == {m \in from : said[m].view = newest \/ Bug = "longest_log_wins"}
         start == said[CHOOSE m \in from : said[m].view = newest].start
         Length(m) == Len(said[m].batches)
-        Abstains(m, op) == said[m].doubt = op /\ Bug # "doubt_is_nack"
-        top == Max({Length(m) : m \in inside} \cup {said[m].doubt : m \in inside})
+        Abstains(m, op) == op \in said[m].doubt /\ Bug # "doubt_is_nack"
+        top == Max({Length(m) : m \in inside} \cup UNION {said[m].doubt : m \in inside})
         IsLinked(op) == Len(start) = op
             \/ (Len(start) > op /\ \E m \in from : IsPrefix(start, said[m].batches))
         Known(op) ==
             {Prefix(said[m].batches, op) : m \in {n \in inside : Length(n) >= op}}
             \cup (IF IsLinked(op) THEN {Prefix(start, op)} ELSE {})
         Holds(m, batches) == IsPrefix(batches, said[m].batches)
-        IsDamaged(m, batches) == said[m].damaged = Len(batches)
+        IsDamaged(m, batches) == Len(batches) \in said[m].damaged
         Nacks(batches) == {m \in from :
             IF Holds(m, batches) THEN IsDamaged(m, batches) /\ Bug = "damage_is_nack"
             ELSE ~Abstains(m, Len(batches))}
@@ -204,19 +229,26 @@ Install(m) ==
 Landed(l) == {[l EXCEPT !.batches = Prefix(@, n), !.written = n] :
               n \in {n \in l.written..(l.written + 1) : n <= Len(l.batches)}}
 
-(* One batch is damaged, its identity known; or of the last one nothing is.  *)
+IsHurt(l) == l.damaged \cup l.doubt # {}
+
+(* A run of batches is damaged, and what follows names the last of them. Or  *)
+(* the run is the end of the log, and is in doubt (S-20, S-22).              *)
 Damaged(l) ==
-    IF l.batches = <<>> \/ l.damaged + l.doubt > 0
-        \/ Cardinality({m \in Members : log[m].damaged + log[m].doubt > 0}) >= DamagedMax THEN {}
-    ELSE {[l EXCEPT !.damaged = op] : op \in 1..l.written} \cup
-         {[l EXCEPT !.batches = Prefix(@, l.written - 1), !.written = @ - 1, !.doubt = l.written]}
+    IF l.batches = <<>> \/ IsHurt(l)
+        \/ Run > 1 /\ l.view = ViewMax  \* No view change would read it, and it triples the states.
+        \/ Cardinality({m \in Members : IsHurt(log[m])}) >= DamagedMax THEN {}
+    ELSE LET runs == {op..(op + Run - 1) : op \in 1..l.written}
+             Doubt(r) == IF Bug = "doubt_too_short" THEN {Min(r)} ELSE r
+         IN {[l EXCEPT !.damaged = r] : r \in {r \in runs : Max(r) <= l.written}} \cup
+            {[l EXCEPT !.batches = Prefix(@, Min(r) - 1), !.written = Min(r) - 1, !.doubt = Doubt(r)] :
+             r \in {r \in runs : Max(r) = l.written}}
 
 (* R-1: a primary does not lead its view again. R-3: a backup goes on.       *)
 Crash(m) ==
     \E landed \in Landed(log[m]) : \E l \in {landed} \cup Damaged(landed) :
         LET before == saved[m][1]
-            forgets == Bug = "doubt_forgotten" /\ log[m].doubt > 0
-            back == [l EXCEPT !.view = saved[m][2], !.doubt = IF forgets THEN 0 ELSE @]
+            forgets == Bug = "doubt_forgotten" /\ log[m].doubt # {}
+            back == [l EXCEPT !.view = saved[m][2], !.doubt = IF forgets THEN {} ELSE @]
             moves == m = Primary(before) /\ back.view = before /\ Bug # "old_primary_leads"
         IN /\ moves => before < ViewMax
            /\ view' = [view EXCEPT ![m] = IF moves THEN before + 1 ELSE before]
@@ -228,7 +260,7 @@ Crash(m) ==
            /\ UNCHANGED told
 
 Next == \E m \in Members :
-    \/ Order(m) \/ Write(m) \/ Take(m) \/ Repair(m)
+    \/ Order(m) \/ Write(m) \/ Take(m) \/ Repair(m) \/ LimitDoubt(m)
     \/ Enter(m) \/ Choose(m) \/ Follow(m) \/ Install(m)
     \/ Crash(m)
 Spec == Init /\ [][Next]_vars
@@ -257,5 +289,5 @@ J7 == \A v \in Views, m \in Members : acks[v][m] # <<>> =>
     /\ saved[m][1] >= v /\ saved[m][2] >= v
     /\ log[m].view = v => \A op \in 1..Len(acks[v][m]) :
         \/ IsPrefix(Prefix(acks[v][m], op), log[m].batches) /\ log[m].written >= op
-        \/ log[m].doubt > 0 /\ log[m].doubt <= op
+        \/ op \in log[m].doubt
 =============================================================================

@@ -13,7 +13,7 @@ Batches(views) == [op \in 1..Len(views) |-> <<views[op], 0>>]
 (* A step that leads past what was seen next explains nothing.             *)
 IsOnTheWay(m, seen) ==
     /\ view'[m] <= seen.view /\ log'[m].view <= seen.logView
-    /\ log'[m].damaged = 0 /\ log'[m].doubt = 0
+    /\ ~IsHurt(log'[m])
     /\ log'[m].view = seen.logView => IsPrefix(log'[m].batches, Batches(seen.batches))
 
 Explain(m, seen) ==

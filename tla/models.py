@@ -71,13 +71,15 @@ LOG_ACCEPTANCE = Model(
     nightly=({"PlaceMax": 4, "FlightsMax": 2, "BootMax": 3, "Gap": 3},),
 )
 
+_LONG_DAMAGE: Bounds = {"ViewMax": 2, "OpMax": 2, "DamagedMax": 1, "Run": 2}
+
 REPLICATION = Model(
     "Replication",
     ("J1", "J4", "J6", "J7"),
     (
-        {"ViewMax": 3, "OpMax": 1, "DamagedMax": 0},
-        {"ViewMax": 2, "OpMax": 2, "DamagedMax": 0},
-        {"ViewMax": 2, "OpMax": 1, "DamagedMax": 3},
+        {"ViewMax": 3, "OpMax": 1, "DamagedMax": 0, "Run": 1},
+        _LONG_DAMAGE,
+        {"ViewMax": 2, "OpMax": 1, "DamagedMax": 3, "Run": 1},
     ),
     {
         "ack_from_memory": Bug("J1"),
@@ -94,11 +96,15 @@ REPLICATION = Model(
         "damage_is_nack": Bug("J1", {"DamagedMax": 1}),
         "doubt_is_nack": Bug("J1", {"DamagedMax": 1}),
         "doubt_forgotten": Bug("J1", {"DamagedMax": 1}),
+        "gap_is_nack": Bug("J1", _LONG_DAMAGE),
+        "doubt_too_short": Bug("J7", _LONG_DAMAGE),
+        "doubt_ended_by_old_head": Bug("J7", {"DamagedMax": 1}),
     },
     steps=("J3",),
     nightly=(
-        {"ViewMax": 3, "OpMax": 1, "DamagedMax": 3},
-        {"ViewMax": 3, "OpMax": 2, "DamagedMax": 1},
+        {"ViewMax": 3, "OpMax": 1, "DamagedMax": 3, "Run": 1},
+        {"ViewMax": 3, "OpMax": 2, "DamagedMax": 1, "Run": 2},
+        {"ViewMax": 2, "OpMax": 2, "DamagedMax": 3, "Run": 2},
     ),
 )
 

@@ -143,7 +143,13 @@ def explained(tlc: Tlc, seen: list[Seen]) -> tuple[int, str]:
     view_max = FIRST_VIEW + 1 + max(one.view for one in seen)
     lines = ",\n  ".join(str(one) for one in seen)
     module = f"---- MODULE Seen ----\nSeen == <<\n  {lines}>>\n====\n"
-    bounds = {"ViewMax": view_max, "OpMax": 2 * BATCHES, "DamagedMax": 0, "Bug": '"none"'}
+    bounds = {
+        "ViewMax": view_max,
+        "OpMax": 2 * BATCHES,
+        "DamagedMax": 0,
+        "Run": 1,
+        "Bug": '"none"',
+    }
     config = "SPECIFICATION TranscriptSpec\nINVARIANT J1\nINVARIANT J4\nINVARIANT J6\n"
     config += "".join(f"CONSTANT {name} = {value}\n" for name, value in bounds.items())
     code, output = tlc.search(["Replication", "Transcript"], config, {"Seen": module})
