@@ -12,13 +12,14 @@ from fusee.log.segment import DATA_START
 from fusee.log.superblock import Member
 from fusee.testing.device import SimDevice
 from fusee.testing.scheduler import START_US
-from fusee.testing.seeds import number
+from fusee.testing.seeds import number, stream
 from fusee.vr.table import FIRST_EPOCH
 from sim.cluster.platters import Platters
 from sim.cluster.process import ReplicaProcess
 from sim.cluster.sockets import PORT, host_of
 from sim.cluster.stores import MortalStores
 from sim.full.witness import LATE_BATCHES
+from sim.log_damage import damage_log
 from sim.mortal import StoreWorld
 from sim.protocol.disk import GROUP
 
@@ -32,6 +33,8 @@ if TYPE_CHECKING:
 
 STORE_LOST = 0.5
 """How often a disk loses its run store, for each time that its log rots (C-17)."""
+LOG_DAMAGED = 0.5
+"""The same for damage of any extent to its log (S-23)."""
 
 
 def founders(count: int) -> tuple[Member, ...]:
@@ -87,6 +90,7 @@ class Machine(StoreWorld):
         """Its timeouts, where they are not the default ones."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
+        self._log_damage = stream(seed, f"log damage {slot}")
         self.platters = Platters(self.disk)
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
@@ -168,9 +172,9 @@ class Machine(StoreWorld):
         return int(random.expovariate(1 / (3_000 if random.random() < 0.02 else 20)))
 
     def decay(self) -> None:
-        """Let a unit of what was written rot, or the run store be gone, if this disk does so.
+        """Damage the log or lose the run store, if this disk does so.
 
-        One in a segment: of two frames that lie side by side the one tells what the other was.
+        Mostly one unit in a segment rots; sometimes the damage is of any extent.
         """
         if self.is_set_back or self.own_disk is not None:
             return  # A copy that cannot read its end denies nothing; the other is not this disk.
@@ -179,6 +183,12 @@ class Machine(StoreWorld):
             self.stores, self.was_store_hurt = self.blank_stores(), True
             self.marks.hit("fault:store-lost")
         files = self.disk.names
+        superblock = self.platters.superblock
+        has_peers = superblock is not None and len(superblock.members) > 1
+        if has_peers and self._log_damage.random() < self.rot * LOG_DAMAGED:
+            if damage_log(self.disk, self._log_damage) is not None:
+                self.marks.hit("fault:log-damage")
+            self.written.clear()  # Those files may be gone or cut short.
         sound = [name for name in self.written if name in files and not files[name].damaged]
         if not sound or random.random() >= self.rot:
             return

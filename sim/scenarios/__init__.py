@@ -32,6 +32,7 @@ MACHINERY = {
     "node_play",
     "pause_play",
     "play",
+    "repair_play",
     "role_group",
     "role_line",
     "role_play",

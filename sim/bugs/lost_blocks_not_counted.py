@@ -1,0 +1,6 @@
+DESCRIPTION = "A rebuilt log ends for certain at its last whole batch (S-22)."
+MODULE = "fusee.log.salvage"
+FRAGMENT = "                self.last_op += 1\n"
+INSTEAD = "                pass\n"
+LEVEL = "group"
+SCENARIO = "a_lost_segment_is_in_doubt"

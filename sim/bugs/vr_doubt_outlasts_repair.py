@@ -1,0 +1,6 @@
+DESCRIPTION = "A member stays in doubt about ops that its primary never ordered (H-12)."
+MODULE = "fusee.vr.remembering"
+FRAGMENT = "    _limit_doubt(state, message, ready)\n"
+INSTEAD = ""
+LEVEL = "group"
+SCENARIO = "a_doubt_ends_at_the_head_of_the_primary"

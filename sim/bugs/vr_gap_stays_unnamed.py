@@ -1,0 +1,6 @@
+DESCRIPTION = "A repaired batch does not name the one before it (H-9)."
+MODULE = "fusee.vr.tail"
+FRAGMENT = "        self.name(BatchId(batch.op - 1, batch.prev))\n"
+INSTEAD = ""
+LEVEL = "group"
+SCENARIO = "gaps_in_different_places_are_filled"
