@@ -75,8 +75,7 @@ class OpenedMember(msgspec.Struct, frozen=True):
         damaged = [entry.op for entry in self.tail.damaged()]
         if damaged:
             lines.append(
-                f"{len(damaged)} damaged batches will be fetched from the other replicas:"
-                f" {_ranges(damaged)}"
+                f"damaged batches will be fetched from the other replicas: {_ranges(damaged)}"
             )
         if self.rebuilt_for:
             lines.append(

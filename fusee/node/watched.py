@@ -62,6 +62,7 @@ class Watched:
         self._left_ns = clock.monotonic_ns()
         self._why: Cause | None = Cause.STARTED
         self._repaired, self._repaired_at_us = 0, 0
+        self._began_damaged = is_missing(state)
         self._disputed_op = 0
         self._faults = 0
         """How many members are known to speak no more."""
@@ -71,6 +72,9 @@ class Watched:
         state = self._state
         if state.repaired != self._repaired:
             self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
+        if self._began_damaged and not is_missing(state):
+            self._began_damaged = False
+            LOGGER.warning("the damaged batches were repaired, and the log is whole again")
         if len(state.faults) != self._faults:
             self._tell_faults()
         if state.checkpoints.disputed_op != self._disputed_op:

@@ -119,9 +119,7 @@ def on_get_batches(state: ReplicaState, slot: int, message: GetBatches, ready: R
     older: list[BatchId] = []
     for wanted in message.wanted[:BATCHES_PER_MESSAGE_MAX]:
         entry = state.tail.get(wanted.op)
-        if wanted in state.tail.candidates:
-            found.append(state.tail.candidates[wanted])
-        elif wanted.op <= state.tail.base.op or (entry is not None and entry.is_on_disk_only):
+        if wanted.op <= state.tail.base.op or (entry is not None and entry.is_on_disk_only):
             older.append(wanted)
         elif entry is not None and entry.hash == wanted.hash and entry.batch is not None:
             found.append(entry.batch)
