@@ -235,7 +235,7 @@ IsHurt(l) == l.damaged \cup l.doubt # {}
 (* the run is the end of the log, and is in doubt (S-20, S-22).              *)
 Damaged(l) ==
     IF l.batches = <<>> \/ IsHurt(l)
-        \/ Run > 1 /\ l.view = ViewMax  \* No view change would read it, and it triples the states.
+        \/ (Run > 1 /\ l.view = ViewMax)  \* No view change would read it: this saves states.
         \/ Cardinality({m \in Members : IsHurt(log[m])}) >= DamagedMax THEN {}
     ELSE LET runs == {op..(op + Run - 1) : op \in 1..l.written}
              Doubt(r) == IF Bug = "doubt_too_short" THEN {Min(r)} ELSE r
