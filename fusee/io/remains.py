@@ -98,6 +98,9 @@ class Remains:
 
     def last_op(self, others: Sequence[Remains] = ()) -> int:
         """Return up to which op every batch can be read, here or in another copy."""
+        for op in sorted(self.log.damaged, reverse=True):
+            if (batch := self._from_others(op, others)) is not None:
+                self.log.name(BatchId(op - 1, batch.prev))  # A gap closes from its end (H-9).
         for op in sorted(self.log.damaged):
             if self._from_others(op, others) is None:
                 return op - 1

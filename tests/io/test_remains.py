@@ -9,7 +9,7 @@ from fusee.io.remains import Remains, read_remains, read_whole
 from fusee.log.superblock import Checkpoint
 from fusee.vr.messages import NOTHING
 from tests.support.logs import filled
-from tests.support.members import MemberLog, chain, id_of, member_device
+from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
 from tests.support.ram_device import RamDevice
 
 BATCHES = chain(NOTHING, 12, size=3_000)
@@ -55,6 +55,16 @@ def test_a_damaged_batch_comes_from_whoever_has_that_very_batch():
     others = [*strangers, rotten(member(2, 1), 7)]
     assert damaged.last_op(others) == 12
     assert list(damaged.batches(others)) == BATCHES
+
+
+def test_a_gap_is_filled_from_another_copy():
+    log = member(1, 1)
+    for frame in [one for one in frames(log.device) if one.op in (5, 6, 7)]:
+        garble(log.device, frame, 0)
+    damaged = read_remains(log.device)
+
+    assert (damaged.last_op(), damaged.hash_of(5)) == (4, None)
+    assert list(damaged.batches([read_remains(member(2, 1).device)])) == BATCHES
 
 
 def test_a_damaged_log_is_no_copy_of_its_group():
