@@ -98,6 +98,8 @@ class Start(Request[Began], frozen=True, tag="start"):
     is_acknowledged: bool = True
     """False lets a standalone engine answer before the commit, for a caller that goes on to wait
     for the result. A group always waits for the commit."""
+    trace_context: dict[str, str] = {}
+    """The caller's OpenTelemetry context, as headers."""
 
     @property
     def identity(self) -> str:
@@ -105,7 +107,7 @@ class Start(Request[Began], frozen=True, tag="start"):
 
     def at_level(self, format_level: int) -> Self:
         is_new = format_level >= FormatLevel.FORWARDED_OUTCOMES
-        return self if is_new else replace(self, retention_s=None)
+        return self if is_new else replace(self, retention_s=None, trace_context={})
 
     def answer_of(self, result: Began) -> Answered:
         return result

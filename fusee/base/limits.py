@@ -109,6 +109,8 @@ BLOCKED_TURNS_MAX = 5
 WIRE_FRAME_BYTES_MAX = 8 * MIB
 WIRE_PART_BYTES_MAX = 1 * MIB
 """Answers are cut into parts of this size, so that no frame keeps the loop for long."""
+TRACE_CONTEXT_BYTES_MAX = 4 * KIB
+"""The headers of a caller's trace context, which are stored with each run."""
 ADMIN_ANSWER_BYTES_MAX = 512 * MIB
 ADMIN_CONNECTIONS_MAX = 16
 

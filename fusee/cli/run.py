@@ -18,6 +18,7 @@ from fusee.embed.arguments import cluster_of
 from fusee.embed.engine import Engine
 from fusee.node.node_thread import new_loop
 from fusee.sdk.logs import logger
+from fusee.telemetry.export import exporting
 
 LOGGER = logger("fusee")
 
@@ -63,6 +64,9 @@ def run(ctx: click.Context, target: str, log_level: str) -> None:
             os.getpid(),
         )
 
-    with asyncio.Runner(loop_factory=new_loop) as runner:
+    resource = {"service.name": "fusee"}
+    if cluster is not None:
+        resource |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
+    with exporting(resource), asyncio.Runner(loop_factory=new_loop) as runner:
         if runner.run(run_until_stopped(engine, report_open)):
             ctx.exit(ExitCode.INTERRUPTED)

@@ -208,6 +208,9 @@ class Client:
         workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
         assert request.retention_s is not None, "the engine that has the workflow has set it"
         await self._admit()
+        trace_context = request.trace_context
+        if trace_context:
+            trace_context = request.at_level(self.core.log.format_level).trace_context
         started = Started(
             request.workflow,
             request.version,
@@ -217,7 +220,8 @@ class Client:
             self._python,
             __version__,
             request.retention_s,
-            attributes=request.attributes,
+            request.attributes,
+            trace_context,
         )
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))

@@ -97,6 +97,7 @@ class Engine(EngineCalls):
         wait: Wait | UnsetType = UNSET,
         systemd_notify: bool | UnsetType = UNSET,
         accept_unknown_workflows: bool | UnsetType = UNSET,
+        telemetry: bool | UnsetType = UNSET,
     ) -> Engine:
         """Return an engine on a directory, or on ":memory:"; enter it to open it.
 
@@ -124,6 +125,7 @@ class Engine(EngineCalls):
         wait: with "ready" entering waits until the group answers calls, however long. With
             "listening" calls wait instead, 30 s at most: then `NotInitialised` or `NoQuorum`.
         systemd_notify: report readiness and feed the watchdog of a `Type=notify` unit.
+        telemetry: False keeps the engine out of the application's OpenTelemetry provider.
         accept_unknown_workflows: during a rolling deploy, accept a start that another replica has
             the code for, and hold the run until such a replica leads (docs/cluster.md).
 
@@ -146,6 +148,7 @@ class Engine(EngineCalls):
             health=health,
             wait=wait,
             systemd_notify=systemd_notify,
+            telemetry=telemetry,
             accept_unknown_workflows=accept_unknown_workflows,
         )
         surroundings, opening = Surroundings(), Opening()

@@ -40,9 +40,9 @@ from fusee.sdk.logs import logger
 from fusee.sdk.runlog import emit
 
 if TYPE_CHECKING:
+    from fusee.api.requests import Caller
     from fusee.embed.assembly import Membership
     from fusee.embed.filing import Filing
-    from fusee.embed.group_client import GroupClient
     from fusee.embed.member import Member
     from fusee.io.surroundings import Surroundings
     from fusee.runtime.config import EngineConfig
@@ -57,7 +57,7 @@ RUNS_BACK_MAX = 50
 class Life:
     """Everything that exists while an engine is open."""
 
-    client: Client | GroupClient
+    client: Caller
     """Takes the calls of this engine, whoever answers them."""
     here: Client
     """Answers them, where this engine leads."""

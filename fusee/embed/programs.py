@@ -151,4 +151,5 @@ class Loader:
             __version__,
             code.retention_s,
             search.attributes,
+            started.trace_context,
         )

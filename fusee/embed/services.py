@@ -18,6 +18,8 @@ from fusee.embed.slowing import Slowing
 from fusee.embed.watchdog import Watchdog
 from fusee.io.upkeep import Upkeep
 from fusee.runtime.service import Service
+from fusee.sdk.current import CURRENT
+from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
     from fusee.embed.life import Life
     from fusee.embed.member import Member
     from fusee.embed.stored import Stored
+    from fusee.io.attempt import Attempt
     from fusee.io.step_runner import StepRunner
     from fusee.node.request_bridge import RequestBridge
 
@@ -45,6 +48,8 @@ def services_of(life: Life) -> list[Service]:
         services.append(AdminSocketService(life, assembly.directory.path))
     if assembly.membership is not None and assembly.membership.requests is not None:
         services.append(RemoteRequestService(life, assembly.membership.requests))
+    if config.telemetry and has_provider():
+        services.append(TelemetryService(life))
     return services
 
 
@@ -202,3 +207,29 @@ class RemoteRequestService(Service):
 
     def start(self) -> None:
         self._bridge.listen(self._life.loop, OwnerTarget(self._life).answer)
+
+
+class TelemetryService(Service):
+    """Reports calls, step attempts and runs to the application's OpenTelemetry provider."""
+
+    def __init__(self, life: Life) -> None:
+        # Imported here: these modules need OpenTelemetry, which is an extra.
+        from fusee.telemetry.calls import TracingCaller
+        from fusee.telemetry.runs import RunTelemetry
+
+        self._life = life
+        self._caller = TracingCaller(life.client)
+        self._runs = RunTelemetry(life.core.gate)
+
+    def start(self) -> None:
+        self._life.client = self._caller
+        self._life.core.on_append = self._runs.on_append
+        self._life.runner.prepare_context = self._prepare_context
+
+    def tick(self) -> None:
+        if self._life.core.gate.shut:
+            self._runs.drop_attempts()
+
+    def _prepare_context(self, attempt: Attempt) -> None:
+        CURRENT.set(attempt)
+        self._runs.begin_attempt(attempt)

@@ -72,6 +72,7 @@ class Core:
         "journal_limits",
         "load_program",
         "log",
+        "on_append",
         "on_unheard",
         "parking",
         "ready",
@@ -107,6 +108,8 @@ class Core:
         self.wake = wake
         self.say = say
         """Emits log lines of workflow code, once what they tell is committed."""
+        self.on_append: Callable[[Run, Sequence[AnyRecord]], None] | None = None
+        """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unheard: Callable[[tuple[str, str]], object] = _note_nothing
         """Is told which run has failed while nobody waited for it, and how."""
         self.table = table
@@ -154,6 +157,8 @@ class Core:
         ticket = run.last_ticket = self.log.append(run.shard, group)
         if is_large:
             self.log.weigh()
+        if self.on_append is not None:
+            self.on_append(run, records)
         return ticket
 
     def append_together(self, parts: Sequence[tuple[Run, Sequence[AnyRecord], int]]) -> Ticket:
@@ -164,8 +169,10 @@ class Core:
             run.groups.append(data)
             groups.append((run.shard, run.head + ENCODED_MARKS[marks] + data))
         ticket = self.log.append_together(groups)
-        for run, _, _ in parts:
+        for run, records, _ in parts:
             run.last_ticket = ticket
+            if self.on_append is not None:
+                self.on_append(run, records)
         if sum(len(group) for _, group in groups) >= WEIGHED_BYTES_MIN:
             self.log.weigh()
         return ticket

@@ -51,7 +51,6 @@ if TYPE_CHECKING:
     from fusee.io.surroundings import Surroundings, Threads
 
 LOGGER = logger("fusee")
-_set_current = CURRENT.set
 _STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
 
 
@@ -98,6 +97,8 @@ class StepRunner:
         self._idle: asyncio.Future[None] | None = None
         self._shell = Shell(loop)
         self.closing = False
+        self.prepare_context: Callable[[Attempt], object] = CURRENT.set
+        """Sets the context variables of an attempt; called in its context, before its function."""
 
     def bind(self, core: Core) -> None:
         """Say whose steps these are."""
@@ -253,7 +254,7 @@ class StepRunner:
             attempt.first_us = self._log.recent_us
         # A copy: what an attempt sets must not reach the next one, nor tie the operation to it.
         loop, shell, variables = self._loop, self._shell, op.variables.copy()
-        variables.run(_set_current, attempt)
+        variables.run(self.prepare_context, attempt)
         if op.timeout_s is not None:
             self._begin_timeout(attempt)
         enter(loop, shell.task)
@@ -301,7 +302,7 @@ class StepRunner:
     def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         self._in_threads.add(attempt)
         variables = attempt.op.variables.copy()
-        variables.run(_set_current, attempt)
+        variables.run(self.prepare_context, attempt)
         self._threads.submit(
             functools.partial(self._call, attempt),
             variables,
@@ -375,7 +376,7 @@ class StepRunner:
 
     async def _await(self, attempt: Attempt, awaitable: Any) -> None:
         """A sync function returned an awaitable: its result is the awaited one."""
-        _set_current(attempt)
+        self.prepare_context(attempt)
         try:
             value = await awaitable
         except BaseException as error:

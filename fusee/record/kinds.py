@@ -84,6 +84,8 @@ class Started(Record, frozen=True, tag=1):
     fusee: str = ""
     retention_s: int = RETENTION_S
     attributes: Attributes = {}
+    trace_context: dict[str, str] = {}
+    """The caller's OpenTelemetry context, as headers. Empty below format level 2 (K-4)."""
 
 
 class Scheduled(Record, frozen=True, tag=2):

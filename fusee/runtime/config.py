@@ -121,6 +121,9 @@ class EngineConfig:
         " and hold the run until a replica with that code leads.",
         False,
     )
+    telemetry: bool = _setting(
+        types.BOOLEAN, "Report to OpenTelemetry if the application has set up a provider.", True
+    )
     wait: Wait = _setting(
         types.choice("listening", "ready"),
         "Whether opening a replica returns when it listens, or when its group answers calls.",

@@ -98,6 +98,7 @@ class Process:
                 drain=world.settings.drain_s,
                 sync_threads=world.settings.sync_threads,
                 async_steps=world.settings.async_steps,
+                telemetry=False,  # Trace IDs are random, and would get into the journals.
                 step_processes=0,  # Such steps run like other sync steps here.
                 memory_bytes=world.settings.memory_bytes,
             ),

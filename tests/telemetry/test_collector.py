@@ -1,0 +1,109 @@
+"""`fusee run` exports through the real SDK and OTLP exporter to a real collector."""
+
+from __future__ import annotations
+
+import json
+import re
+import socket
+import subprocess
+import sys
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from cluster.local.ports import free_ports
+from fusee.cli.main import cli
+from tests.support.children import ROOT, environment
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+
+def until(claim):
+    while not claim():
+        time.sleep(0.02)
+
+
+@pytest.fixture
+def collector(tmp_path):
+    """Start Rotel; yield its port, and a function that returns what it has received as text."""
+    rotel = pytest.importorskip("rotel", reason="the collector has no wheel for this platform")
+    http, grpc = free_ports(2)
+    output = tmp_path / "collector.log"
+    command = [
+        Path(rotel.__path__[0], "rotel-agent"),
+        *("start", "--exporter", "blackhole"),
+        *("--otlp-http-endpoint", f"127.0.0.1:{http}", "--otlp-grpc-endpoint", f"127.0.0.1:{grpc}"),
+        *("--debug-log", "traces", "--debug-log", "metrics", "--debug-log-verbosity", "detailed"),
+    ]
+    with output.open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        try:
+            until(lambda: process.poll() is not None or is_listening(http))
+            assert process.poll() is None, output.read_text()
+            yield http, output.read_text
+        finally:
+            process.kill()
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextmanager
+def fusee_run(directory, port, **variables):
+    command = [sys.executable, "-m", "fusee.cli", "run", "tests.telemetry.app:order"]
+    env = environment(
+        FUSEE_DIR=str(directory),
+        OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{port}",
+        OTEL_BSP_SCHEDULE_DELAY="20",
+        **variables,
+    )
+    with subprocess.Popen(command, cwd=ROOT, env=env, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            while "runs order@1" not in (line := process.stderr.readline()):
+                assert line, "the process has ended"
+            yield process
+        finally:
+            process.kill()
+
+
+def runs(directory, *arguments):
+    result = CliRunner().invoke(cli, ["runs", *arguments, "--dir", str(directory)])
+    assert result.exit_code == 0, result.stderr
+    return result.stdout
+
+
+def test_a_run_is_one_trace_across_a_kill(tmp_path, collector):
+    (port, received), data = collector, tmp_path / "data"
+    with fusee_run(data, port):
+        runs(data, "start", "order", "a")
+        until(lambda: "step price" in received() and "start order" in received())
+    with fusee_run(data, port, OTEL_SERVICE_NAME="shop", OTEL_METRIC_EXPORT_INTERVAL="100"):
+        runs(data, "signal", "a", "go")
+        until(lambda: all(w in received() for w in ("run order", "signal go", "runs.finished")))
+        journal = json.loads(runs(data, "show", "a", "--journal", "-o", "json"))["journal"]
+
+    spans = re.findall(r"Trace ID\s*: (\w+).*?Name\s*: ([^\n]+)", received(), re.DOTALL)
+    trace_id = json.loads(journal[0]["outcome"])[0]
+    assert sorted(name for of_trace, name in spans if of_trace == trace_id) == [
+        *("run order", "start order", "step charge", "step charge", "step price")
+    ]
+    assert "shop" in received()
+
+
+def test_a_collector_that_hangs_blocks_neither_a_step_nor_the_exit(tmp_path):
+    """The exporter would wait for a day, so the test only ends if Fusee does not wait for it."""
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        fusee_run(tmp_path, silent.getsockname()[1], OTEL_EXPORTER_OTLP_TIMEOUT="86400") as process,
+    ):
+        runs(tmp_path, "start", "order", "a")
+        with silent.accept()[0]:
+            runs(tmp_path, "signal", "a", "go")
+            assert runs(tmp_path, "watch", "a").endswith("completed\n")
+            process.terminate()
+
+            assert process.wait(300) == 0
