@@ -90,7 +90,9 @@ class Carrier:
             limit = asyncio.timeout_at(until_s)
             try:
                 async with limit:
-                    return await self._once(request, until_s)
+                    if self._roles.takes_calls:
+                        return await self._here.call(request)
+                    return await self._forward(request, until_s)
             except NotPrimary:
                 may_have_begun = True
             except Lost as lost:
@@ -120,10 +122,8 @@ class Carrier:
         self._check_usable()
         return not self._roles.is_replaced
 
-    async def _once(self, request: Request[T], until_s: float | None) -> T:
-        """Make a call where the primary is. Raises `Lost` if there is none, too."""
-        if self._roles.takes_calls:
-            return await self._here.call(request)
+    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+        """Send a request to the primary. Raises `Lost` if there is none, too."""
         primary = self._roles.primary
         if primary is None:
             raise Lost(may_have_begun=False)

@@ -91,7 +91,8 @@ class Founding:
 
         Raises `NotInitialised` after 30 s, and `EngineStopped` where opening has failed.
         """
-        await asyncio.wait((self._task,), timeout=self._call_s)
+        if not self._task.done():  # `wait` sets a timer and yields even for a task that is done.
+            await asyncio.wait((self._task,), timeout=self._call_s)
         if not self._task.done():
             raise NotInitialised(
                 f"this replica has belonged to no group for {self._call_s:g} s. Found one with it:"

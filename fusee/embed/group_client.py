@@ -120,9 +120,9 @@ class GroupClient:
         route = self._routes.get(type(request), self._carrier.carry)
         return route(request)
 
-    async def _start(self, request: Start) -> Began:
+    def _start(self, request: Start) -> Coroutine[Any, Any, Began]:
         # It always waits for the commit: its caller may ask another primary for the result.
-        return await self._carrier.carry(replace(request, is_acknowledged=True))
+        return self._carrier.carry(replace(request, is_acknowledged=True))
 
     async def _signal(self, request: Signal) -> bool:
         workflow_id, ordinal, signal_id = request.workflow_id, request.ordinal, request.signal_id
@@ -155,9 +155,11 @@ class GroupClient:
         """Offer step outcomes to the primary, however long it takes until there is one."""
         await self._carrier.carry(Outcomes(outcomes), wait_s=None, has_waited=True)
 
-    async def _result(self, request: Result) -> tuple[int, Closed]:
+    def _result(self, request: Result) -> Coroutine[Any, Any, tuple[int, Closed]]:
         ending = self._end_of(request.workflow_id, request.ordinal)
-        return await within(ending, request.timeout_s, request.workflow_id)
+        if request.timeout_s is None:
+            return ending
+        return within(ending, request.timeout_s, request.workflow_id)
 
     async def _end_of(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
         """Wait for the end of a run. However many wait on a backup, one of them asks."""

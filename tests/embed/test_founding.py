@@ -159,6 +159,22 @@ async def test_calls_wait_for_a_group_no_longer_than_for_a_quorum():
 
 
 @in_loop
+async def test_calls_of_a_replica_that_is_open_do_not_wait_for_its_opening():
+    class OpensAtOnce:
+        async def open(self) -> None:
+            pass
+
+    life: Any = OpensAtOnce()
+    founding = Founding(life, Opening())
+    await founding.begin()
+
+    with pytest.raises(StopIteration) as returned:
+        founding.opened().send(None)
+
+    assert returned.value.value is life
+
+
+@in_loop
 async def test_an_engine_that_ran_alone_goes_on_as_a_group_of_one(tmp_path):
     async with Engine.open(tmp_path, workflows=[doubled], drain=0.2) as alone:
         await alone.start(doubled, "order-1", 5)
