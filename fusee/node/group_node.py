@@ -61,9 +61,11 @@ BATCHES_AHEAD = 2
 LOAD_BYTES_MAX = 1 << 20
 """So much the engine gets from the disk at a time: the node's thread has other things to do."""
 ANNOUNCE_NS = 4_000_000
-"""When no batch has followed for so long, a primary announces the last commit by a heartbeat."""
+"""When no batch follows a commit for so long, the primary announces it by a heartbeat."""
 FOLD_NS = 10_000_000
 """While batches keep coming, a backup hands the commits to its engine so often (GN-13)."""
+FLOW_NS = 50_000_000
+"""So long after a write has begun, a node waits for the commit or the next batch (GN-14)."""
 NOBODY_ACTS = (Reign(-1), 0)
 
 
@@ -99,8 +101,8 @@ class GroupNode:
         self._clock = clock
         self._publish = publish
         self._set_alarm = set_alarm
-        self._pause_ns = FOLD_NS
-        """A gap of this length between two writes ends a flow of batches."""
+        self._flow_ends_ns = 0
+        """Until then batches count as flowing, and a steady node ticks only once a heartbeat."""
         self._tickets = Tickets()
         self._now_us = 0
         self._ended: deque[Duty] = deque()
@@ -140,6 +142,7 @@ class GroupNode:
     def on_connected(self, slot: int) -> None:
         """A member can be spoken to."""
         self.watched.connected.add(slot)
+        self._flow_ends_ns = 0  # It may have missed the batch that everything waits for.
         self._handle(Cause.OTHERS, self.replica.on_connected, slot)
 
     def on_disconnected(self, slot: int) -> None:
@@ -157,7 +160,7 @@ class GroupNode:
         While batches flow they carry the commits, so the node ticks only once a heartbeat (GN-14).
         """
         state, now_ns = self.replica.state, self._clock.monotonic_ns()
-        tick_ns = min(self._sealing.wrote_ns + self._pause_ns, state.beat_ns + heartbeat_ns(state))
+        tick_ns = min(self._flow_ends_ns, state.beat_ns + heartbeat_ns(state))
         if now_ns >= tick_ns or not state.is_steady:
             self.on_tick(late_ns)
             return True
@@ -304,7 +307,8 @@ class GroupNode:
         """Begin a write, and have the alarm ring if no other one follows soon."""
         if self.news.stopped is None:
             now_ns = self._sealing.wrote_ns = self._clock.monotonic_ns()
-            self._set_alarm(now_ns + self._pause_ns)
+            self._flow_ends_ns = now_ns + FLOW_NS
+            self._set_alarm(now_ns + (FOLD_NS if self._next.leading is None else FLOW_NS))
             self._storage.submit(duty, partial(self._done, duty))
 
     def _carry_out_rest(self, ready: Ready, cause: Cause) -> None:
@@ -431,7 +435,6 @@ class GroupNode:
         if leading is not self._next.leading or is_halted != self._next.is_halted:
             self._next = replace(self._next, leading=leading, is_halted=is_halted)
             self.watched.is_leading = leading is not None
-            self._pause_ns = FOLD_NS if leading is None else ANNOUNCE_NS
         is_mark_due = self._wants_mark and leading is not None
         if is_halted or is_mark_due or self._asked or self._wanted is not None:
             state.is_steady = False
@@ -464,6 +467,9 @@ class GroupNode:
         if leading is not None:
             ticket = self._tickets.commit(state.commit_op)
             news = replace(news, reached=Reached(leading.reign, ticket, state.commit_op))
+            if state.commit_op == state.head_op:
+                self._flow_ends_ns = self._clock.monotonic_ns() + ANNOUNCE_NS
+                self._set_alarm(self._flow_ends_ns)
         self._next = news
 
     def _take_role(self) -> Leading | None:

@@ -78,7 +78,7 @@ class Desk:
         self.is_deaf = False
         """The engine's loop is blocked."""
         times = group.times
-        later = None if is_instant else lambda end: times.later(DISK_NS, end)
+        later = None if is_instant else lambda end: times.later(group.disk_ns, end)
         self.storage = NotedStorage(self.sent, later, disk)
         state = self.storage.state(slot, group.size, group.timing)
         self._alarm_ns = FOREVER_NS
@@ -139,6 +139,7 @@ class Group:
         self, size: int = 3, *, is_instant: bool = False, timing: Timing | None = None
     ) -> None:
         self.timing = timing
+        self.disk_ns = DISK_NS
         self.size = size
         self.times = Times()
         self.cut: set[tuple[int, int]] = set()

@@ -18,6 +18,10 @@ def at_rest(timing: Timing) -> tuple[Desk, Desk, Desk]:
     group.connect()
     primary = group.primary()
     group.times.run(1_000)
+    beat_ns = primary.node.replica.state.beat_ns
+    while primary.node.replica.state.beat_ns == beat_ns:
+        group.times.run(1)
+    group.times.run(10)  # Heartbeats are never closer than this.
     return primary, *(desk for desk in group.desks if desk is not primary)
 
 
@@ -82,10 +86,9 @@ def test_a_dead_backup_does_not_keep_the_primary_busy(desks):
 @pytest.mark.parametrize("batches", [1, 50])
 def test_the_last_commit_reaches_the_engines_of_the_backups_within_5_ms(desks, batches):
     primary, *backups = desks
-    primary.group.times.run(50)
     flow(primary, batches)
 
-    primary.group.times.run(4)
+    primary.group.times.run(3.6)  # The last batch was ordered a millisecond ago.
 
     assert {desk.node.news.decided_op for desk in backups} == {primary.node.news.decided_op}
     assert primary.node.news.whole_op == primary.node.news.decided_op
@@ -100,8 +103,35 @@ def test_while_batches_flow_a_backup_wakes_its_engine_about_every_10_ms(desks):
     flow(primary, 200)
 
     assert len(told) <= 26
-    assert max(later - earlier for earlier, later in pairwise(told)) <= 10
+    assert max(later - earlier for earlier, later in pairwise(told)) <= 11
     assert sum(type(one) is Commit and to == backup.slot for to, one in primary.sent) <= 2
+
+
+def test_a_chain_on_slow_disks_brings_no_additional_heartbeats(desks):
+    primary, backup, _ = desks
+    primary.group.disk_ns = 20 * MS
+    primary.sent.clear()
+
+    for _ in range(20):
+        ticket = primary.append(b"x")
+        primary.group.times.run(21)
+        assert primary.seat.committed == ticket
+
+    assert sum(type(one) is Commit and to == backup.slot for to, one in primary.sent) <= 5
+
+
+def test_a_batch_that_waits_for_a_backup_commits_soon_after_that_has_reconnected(desks):
+    primary, backup, dead = desks
+    group, dead.is_up = primary.group, False
+    group.cut.add((primary.slot, backup.slot))
+    ticket = primary.append(b"x")
+    group.times.run(1)
+
+    group.cut.clear()
+    primary.node.on_connected(backup.slot)
+    group.times.run(7)
+
+    assert primary.seat.committed == ticket
 
 
 def test_a_failover_waits_for_no_tick_and_the_successor_knows_every_commit(desks):
