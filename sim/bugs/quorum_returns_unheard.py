@@ -2,14 +2,7 @@ DESCRIPTION = (
     "Nobody tells the engine that its quorum is back, and what waits for that goes on waiting."
 )
 MODULE = "fusee.node.seat"
-FRAGMENT = """\
-before.renewals:
-            self.weigh()
-            self._on_room()
-"""
-INSTEAD = """\
-before.renewals:
-            self.weigh()
-"""
+FRAGMENT = "news.is_halted != before.is_halted or news.renewals != before.renewals:"
+INSTEAD = "news.is_halted and not before.is_halted:"
 LEVEL = "cluster"
 SCENARIO = "work_goes_on_when_the_quorum_returns"
