@@ -90,6 +90,8 @@ class Machine(StoreWorld):
         """Its timeouts, where they are not the default ones."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
+        self.had_log_damage = False
+        """Whether its log ever had more damage than a scan is meant to bridge."""
         self._log_damage = stream(seed, f"log damage {slot}")
         self.platters = Platters(self.disk)
         self.written: dict[str, int] = {}
@@ -187,6 +189,7 @@ class Machine(StoreWorld):
         has_peers = superblock is not None and len(superblock.members) > 1
         if has_peers and self._log_damage.random() < self.rot * LOG_DAMAGED:
             if damage_log(self.disk, self._log_damage) is not None:
+                self.had_log_damage = True
                 self.marks.hit("fault:log-damage")
             self.written.clear()  # Those files may be gone or cut short.
         sound = [name for name in self.written if name in files and not files[name].damaged]

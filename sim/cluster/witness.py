@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee.base.errors import DirectoryRefused
 from fusee.engine.commitlog import Following
 from fusee.log.batch import BatchKind
-from fusee.log.segment import DATA_START, segment_number
+from fusee.log.segment import DATA_START, damaged_name, segment_number
 from fusee.testing.checkers.deposed import not_as_rebuilt
 from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.rebuilt import compare, table_of
@@ -78,6 +78,8 @@ class Witness(Watcher):
         tail = process.node.node.replica.state.tail
         for op in range(self._known_op.get(process, 0) + 1, decided_op + 1):
             entry = tail.get(op)
+            if entry is not None and not entry.hash:
+                return  # It lies in a gap, and is compared once the replica has named it (H-9).
             if op <= len(self.decided):
                 if entry is not None and entry.hash != self.decided[op - 1].hash:
                     self._ledger.blame(
@@ -208,6 +210,8 @@ class Witness(Watcher):
         machine: Machine = process.world  # type: ignore[assignment]
         if reason := machine.reason_to_refuse:
             self._ledger.blame(f"replica {machine.slot} opens what it must not ({reason})")
+        if damaged_name(1) in machine.disk.names and not machine.had_log_damage:
+            self._ledger.blame(f"replica {machine.slot} rebuilds a log that a scan should read")
         if machine.is_retired and (superblock := machine.platters.superblock) is not None:
             machine.marks.hit("retired:aware" if is_replaced(superblock) else "retired:unaware")
 

@@ -76,6 +76,8 @@ class LoggedDisk(MemberDisk):
         self._kept = kept
         self._random = random
         self._said_op = 0
+        self._is_damaged = False
+        """Whether it ever had more damage than a scan is meant to bridge; see `RepairableDisk`."""
         self.littered_ops: set[int] = set()
         """Those that it came to doubt by old damage where its log ended, and by no new fault."""
         self.platters = platters or Disk()
@@ -107,6 +109,8 @@ class LoggedDisk(MemberDisk):
             life=life,
             stored=self.store.applied,
         )
+        if self._opened.rebuilt_for and not self._is_damaged:
+            raise Broken(f"a log that a scan should read is rebuilt: {self._opened.rebuilt_for}")
         self._log = self._opened.log
         self._device.no_more_faults()
 

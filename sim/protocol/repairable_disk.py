@@ -41,7 +41,6 @@ class RepairableDisk(LoggedDisk):
     def __init__(
         self, slot: int, members: int, kept: int, random: Random, *, upkeep: float = 0.1
     ) -> None:
-        self._is_damaged = False
         self._written: dict[bytes, Batch] = {}
         """Every batch that was ever handed to this disk, by hash."""
         self._readable: dict[int, Batch] = {}
