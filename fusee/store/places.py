@@ -21,6 +21,7 @@ import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
+from urllib.parse import quote
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.directory import sync_directory
@@ -141,7 +142,10 @@ class FilePlace:
 
     def _reading(self, how: str) -> closing[sqlite3.Connection]:
         inherited.check_not_inherited(self._path)
-        return closing(sqlite3.connect(f"{self._path.absolute().as_uri()}?{how}", uri=True))
+        # Not `Path.as_uri`: from Python 3.14 on it imports urllib.request at its first call. That
+        # can fail here, in a finalizer or with no descriptor left.
+        path = quote(os.fsencode(self._path.absolute().as_posix())).lstrip("/")
+        return closing(sqlite3.connect(f"file:///{path}?{how}", uri=True))
 
     def peek(self) -> Iterator[sqlite3.Connection]:
         """Read the file. Any other connection would write the WAL into it when it is closed."""

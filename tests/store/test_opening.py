@@ -16,6 +16,7 @@ from fusee.store.reader import Reader
 from fusee.store.schema import SCHEMA_VERSION
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.children import begin
+from tests.support.processes import start_python
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,6 +40,27 @@ def directory(tmp_path: Path, log: RunLog) -> Path:
     database.apply(log.batches)
     database.close()
     return tmp_path
+
+
+READS_BY_URI = """
+import pathlib, sys
+from fusee.store.places import FilePlace
+
+place = FilePlace(pathlib.Path(sys.argv[1]))
+loaded = set(sys.modules)
+with place._reading("mode=ro") as connection:
+    print(connection.execute("PRAGMA user_version").fetchone()[0], set(sys.modules) - loaded)
+"""
+
+
+@pytest.mark.real
+def test_a_store_is_read_under_any_name_without_a_late_import(
+    directory: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    odd = shutil.copytree(directory, tmp_path_factory.mktemp("odd") / "50% #1 ü?")
+
+    with start_python(READS_BY_URI, odd) as child:
+        assert child.communicate() == (f"{SCHEMA_VERSION} set()\n", "")
 
 
 def change(directory: Path, statement: str) -> None:
