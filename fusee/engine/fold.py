@@ -15,7 +15,7 @@ from collections import defaultdict
 from functools import reduce
 from hashlib import blake2b
 from itertools import chain, islice
-from operator import attrgetter, itemgetter, or_
+from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, TypeVar
 from zlib import crc32
 
@@ -304,7 +304,7 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
     if row.status:
         raise RunStoreDamaged(f"records of run {row.id}/{row.ordinal}, which has ended")
     journal = b"".join(map(_records_of, groups))
-    marks, all_marks = groups[-1].marks, reduce(or_, map(_marks_of, groups))
+    marks, all_marks = groups[-1].marks, reduce(int.__or__, map(_marks_of, groups))
     status = closed_us = due_us = 0
     if marks & (CLOSES | PARKS):
         match decode_records(groups[-1].records)[-1]:
