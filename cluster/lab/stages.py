@@ -190,10 +190,10 @@ def unreachable(lab: Lab) -> str:
 def rotation(lab: Lab) -> str:
     """An expired certificate stops a rolling play. A rotation needs no restart."""
     host, pids, pki = lab.hosts[2], lab.pids(), INVENTORY_DIR / "pki"
-    valid = WORK / "valid.pem"
-    valid.write_text(host.run(f"cat {TLS}/c.pem"))
-    signer = ("-CA", pki / "ca.pem", "-CAkey", pki / "ca.key")
-    expired = run("openssl", "x509", "-in", valid, *signer, "-days", "0")
+    public_key = WORK / "c.pub"
+    public_key.write_text(host.run(f"openssl x509 -in {TLS}/c.pem -noout -pubkey"))
+    signer = ("-CA", pki / "ca.pem", "-CAkey", pki / "ca.key", "-force_pubkey", public_key)
+    expired = run("openssl", "x509", "-new", "-subj", "/CN=c", *signer, "-days", "0")
     host.run(f"echo {shlex.quote(expired)} > {TLS}/c.pem")
     lab.controller.play("rolling_restart", refusal="The certificate on c expired")
     lab.controller.play("rotate_certificates", fusee_cluster_name="x", refusal="cannot be renamed")
