@@ -71,7 +71,8 @@ test-pythons: $(DEV) ## the tests that depend on the interpreter, on each other 
 
 # If test-pythons has set up 3.14, use it: this also covers real processes on that version.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
-LOOP_TESTS := $(addprefix tests/,admin cli compat embed engine io node store test_loop_option.py)
+LOOP_TESTS := $(addprefix tests/,admin cli compat embed engine io node runtime store telemetry \
+	test_loop_option.py)
 GROUP_TESTS := $(addprefix tests/,node cli/test_cluster_real.py embed/test_replicas.py test_loop_option.py)
 
 test-loops: $(DEV) ## engine, group and CLI tests on uvloop; group tests as if uvloop were not installed
