@@ -155,6 +155,10 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
         pending = pending_attempts(run, [outcome.step.position for outcome in offered])
         for outcome in offered:
             position = outcome.step.position
+            if outcome.is_failure and outcome.retry is None and position in run.in_flight:
+                # The own copy is the later call, and may have had its effect by now. Recording
+                # the failure would tell the workflow, for good, that a charge was not made.
+                continue
             if pending.get(position) == outcome.step and _is_awaited(run, position):
                 del pending[position]
                 _record(core, run, outcome)

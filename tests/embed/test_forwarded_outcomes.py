@@ -88,7 +88,7 @@ async def test_the_queue_is_bounded_and_its_rest_is_delivered(count, size_bytes,
 
 
 @in_loop
-async def test_the_largest_values_and_a_last_failure_arrive_as_they_were():
+async def test_the_largest_values_arrive_as_they_were():
     calls: list[int] = []
 
     async def large() -> str:
@@ -96,26 +96,16 @@ async def test_the_largest_values_and_a_last_failure_arrive_as_they_were():
         await ends.wait()
         return "x" * (PAYLOAD_BYTES_MAX - 2)
 
-    @fusee.step(retry=Retry(1))
-    async def fails() -> None:
-        calls.append(1)
-        await ends.wait()
-        raise KeyError("gone")
-
     @fusee.workflow
-    async def flow(ctx: Context) -> list[int | str]:
-        first, second, failing = ctx.step(large), ctx.step(large), ctx.step(fails)
-        try:
-            await failing
-        except RetriesExhausted as error:
-            return [len(await first), len(await second), repr(error.last)]
-        return []
+    async def flow(ctx: Context) -> list[int]:
+        first, second = ctx.step(large), ctx.step(large)
+        return [len(await first), len(await second)]
 
     group, ends = Group(), asyncio.Event()
     async with group.joined(flow) as one, group.joined(flow) as two:
         group.elect(one)
         run = await one.engine.start(flow, "a")
-        await until(lambda: len(calls) == 3)
+        await until(lambda: len(calls) == 2)
         group.pace = lambda: False
         ends.set()
         await until(lambda: not one.engine.life.runner.running)
@@ -124,7 +114,52 @@ async def test_the_largest_values_and_a_last_failure_arrive_as_they_were():
 
         group.elect(two)
 
-        assert await run.result() == [PAYLOAD_BYTES_MAX - 2] * 2 + ["KeyError('gone')"]
+        assert await run.result() == [PAYLOAD_BYTES_MAX - 2] * 2
+
+
+@pytest.mark.parametrize(
+    ("has_successor", "expected"), [(True, "charged"), (False, "ConnectionError('no route')")]
+)
+@in_loop
+async def test_a_last_failure_counts_only_if_no_later_call_is_under_way(has_successor, expected):
+    answers = [threading.Event(), threading.Event()]
+    calls: list[int] = []
+
+    @fusee.step(retry=Retry(1))
+    def charge() -> str:
+        number = len(calls)
+        calls.append(number)
+        answers[number].wait(120)
+        if number == 0:
+            raise ConnectionError("no route")
+        return "charged"
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> str:
+        try:
+            return await ctx.step(charge)
+        except RetriesExhausted as error:
+            return repr(error.last)
+
+    group = Group()
+    async with group.joined(flow) as one, group.joined(flow) as two:
+        group.elect(one)
+        run = await one.engine.start(flow, "a")
+        await until(lambda: calls)
+        if has_successor:
+            group.elect(two)
+            await until(lambda: len(calls) == 2)
+        else:
+            group.pace = lambda: False
+        answers[0].set()
+        await until(lambda: not one.engine.life.runner.running)
+        if not has_successor:
+            group.pace = lambda: True
+            group.elect(one)
+        await until(lambda: not one.member.forwarder.queued)
+        answers[1].set()
+
+        assert await run.result() == expected
 
 
 @pytest.mark.parametrize("is_async", [False, True])
