@@ -40,6 +40,8 @@ class Crowded:
             # Who has waited longest leaves first, and the others are at work by then.
             signals = []
             for number in reversed(range(COUNT)):
+                # The runs must be weighed while the signals arrive, not 50 ms later (SP-3).
+                client.engine.life.housekeeping.make_due()
                 sending = client.signal(f"{number}", go, number, f"id {number}")
                 signals.append(asyncio.ensure_future(sending))
                 await asyncio.sleep(0)
