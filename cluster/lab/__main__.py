@@ -42,6 +42,7 @@ def check_machine() -> None:
     """Name everything that this machine lacks."""
     require(sys.platform == "linux", "it needs Linux")
     needs: list[str] = []
+    os.environ["PATH"] += ":/usr/sbin:/sbin"  # Only root has these by default.
     programs = PACKAGES | ({} if cache.IMAGE.exists() else {"mmdebstrap": "mmdebstrap"})
     if missing := {package for program, package in programs.items() if not shutil.which(program)}:
         needs.append(f"more programs: apt install {' '.join(sorted(missing))}")
