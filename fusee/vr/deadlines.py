@@ -128,7 +128,7 @@ def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if now_ns - state.view_since_ns > patience_ns(state) and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
         return
-    gaps.ask_for_undecided(state, ready)
+    gaps.ask_during_view_change(state, now_ns, ready)
     if state.job is not None:
         installing.go_on(state, now_ns, ready)
         return

@@ -11,11 +11,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.log.superblock import BatchId
 from fusee.vr import writing
+from fusee.vr.mending import missed
 from fusee.vr.messages import GetBatches
 
 if TYPE_CHECKING:
+    from fusee.log.superblock import BatchId
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
 
@@ -39,15 +40,20 @@ def ask_for_next(state: ReplicaState, op: int, ready: Ready) -> None:
         _ask(state, [state.tail.id_at(op)], ready)
 
 
-def ask_for_undecided(state: ReplicaState, ready: Ready) -> None:
-    """During a view change, work on the gaps that keep this member from reporting all its log."""
-    if not first_undecided_op(state):
+def ask_during_view_change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+    """Ask for the damaged batches that a view may be waiting for.
+
+    A gap above the commit position keeps this member from reporting all its log. Other damage
+    waits for the view (H-7), unless that does not begin: a member that is behind may need the
+    batch, and the only one who has it may not know that it is decided.
+    """
+    is_stalled = now_ns - state.view_since_ns > state.silence_ns
+    if not (is_stalled or first_undecided_op(state)):
         return
     use_candidates(state, ready)
-    entries = state.tail.after(state.commit_op)
-    ends = [BatchId(entry.op, entry.hash) for entry in entries if entry.hash and not entry.prev]
-    if ends:
-        _ask(state, ends[:REWRITES_MAX], ready)
+    wanted = [one for one in missed(state) if is_stalled or one.op > state.commit_op]
+    if wanted:
+        _ask(state, wanted[:REWRITES_MAX], ready)
 
 
 def use_candidates(state: ReplicaState, ready: Ready) -> None:
