@@ -39,6 +39,7 @@ def use(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     checkpoint = in_hand(state)
     if checkpoint is None or not (state.is_normal and may_vouch(state)):
         return
+    state.tail.name(checkpoint.at)  # It may lie in a gap. It is decided, so it is of this log.
     is_before = is_needed and checkpoint.op <= state.tail.base.op
     if is_before or state.tail.holds(checkpoint.at):
         if checkpoint.op >= state.tail.first_in_memory():

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from fusee.log.batch import Batch
     from fusee.testing.disk import Disk
+    from fusee.vr.tail import LogTail
     from sim.protocol.repairable_disk import RepairableDisk
     from sim.protocol.world import World
 
@@ -44,7 +45,11 @@ class Outage(Beyond):
             self.start(blows - 1)
 
     def has_stopped(self, peace_ns: int) -> bool:
-        """Be the operator if the group is right to wait for one. It may never stop for good."""
+        """Be the operator if the group is right to wait for one.
+
+        It may stop for good only where a gap ends in a batch that is lost on every disk: nothing
+        can then prove which batches lay before that one.
+        """
         world, decided = self._world, self._world.checkers.decided
         if world.now_ns >= peace_ns + WATCHED_NS:
             op = stop_op(self._disks, decided)
@@ -53,6 +58,11 @@ class Outage(Beyond):
                 if batch is not None and batch.op == op and batch.op >= len(decided):
                     world.marks.hit("log-damage:undecided")
                     member.give_up(batch)
+                elif batch is not None and op is not None and not batch.hash:
+                    tails = [one.state.tail for one in world.members if one.is_up]
+                    ops = range(batch.op, op)
+                    if ops and any(all(_is_unnamed(tail, k) for k in ops) for tail in tails):
+                        return True
         return False
 
     def _damage_log(self, disk: RepairableDisk) -> bool:
@@ -82,3 +92,8 @@ class Outage(Beyond):
             or (disk is not victim and disk.whole(batch.op) == batch)
             for disk in self._disks
         )
+
+
+def _is_unnamed(tail: LogTail, op: int) -> bool:
+    entry = tail.get(op)
+    return entry is not None and not entry.hash

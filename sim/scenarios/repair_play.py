@@ -35,11 +35,13 @@ class RepairPlay(CheckpointPlay):
         assert isinstance(disk, RepairableDisk)
         return disk
 
-    def garble(self, slot: int, first_op: int, last_op: int, *, margin: int = 0) -> None:
+    def garble(
+        self, slot: int, first_op: int, last_op: int, *, margin: int = 0, step: int = 1
+    ) -> None:
         """End a member, and damage the blocks of some batches, and `margin` more on either side."""
         self.crash(slot)
         disk = self.disk(slot)
-        places = [disk.place_of(op) for op in range(first_op, last_op + 1)]
+        places = [disk.place_of(op) for op in range(first_op, last_op + 1, step)]
 
         def do(platters: Disk) -> None:
             for name, offset in places:
