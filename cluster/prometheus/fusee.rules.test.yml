@@ -2,7 +2,7 @@
 rule_files: [fusee.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: a rolling restart with a handover, a renewal in two steps, and a group of one
+  - name: a rolling upgrade with a handover and briefly held runs, a renewal in two steps, and a group of one
     interval: 1m
     input_series:
       - {series: 'up{job="fusee",cluster="c",instance="a"}', values: 1 1 1 1 0 0 1x20}
@@ -28,6 +28,20 @@ tests:
       - {series: 'fusee_health_check{cluster="c",replica="b",check="loop"}', values: 1x9 0 1x15}
       - {series: 'fusee_group_replicas{cluster="one",replica="a"}', values: 1x26}
       - {series: 'fusee_quorum_margin_replicas{cluster="one",replica="a"}', values: 0x26}
+      - {series: 'process_start_time_seconds{job="fusee",cluster="c",instance="a"}', values: 0 0 0 0 stale _ 360x20}
+      - {series: 'fusee_runs_held{cluster="c",instance="a",workflow="order",reason="no-code"}', values: 0+5x10 stale}
+      - {series: 'fusee_build_info{cluster="c",instance="a",version="1"}', values: 1x9 stale}
+      - {series: 'fusee_build_info{cluster="c",instance="b",version="2"}', values: 1x26}
+      - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="0.004096"}', values: 0+100x26}
+      - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="+Inf"}', values: 0+100x26}
+      - {series: 'fusee_log_calibrated_write_seconds{cluster="c",instance="a"}', values: 0.00003x26}
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="4.096"}', values: 0x4 0+100x21}
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="16.384"}', values: 0x4 50+100x21}
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="+Inf"}', values: 0x4 50+100x21}
+      - {series: 'fusee_data_dir_free_bytes{cluster="c",instance="a"}', values: 900-5x26}
+      - {series: 'fusee_data_dir_size_bytes{cluster="c",instance="a"}', values: 1000x26}
+      - {series: 'fusee_event_loop_lag_seconds_sum{cluster="c",instance="a"}', values: 0+1x26}
+      - {series: 'fusee_node_loop_lag_seconds{cluster="c",instance="a"}', values: 0 0.6 0.6 0.002x23}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[25m])', eval_time: 25m, exp_samples: []}
 
@@ -73,3 +87,137 @@ tests:
           - {labels: '{alertname="FuseeClockApart"}', value: 1}
           - {labels: '{alertname="FuseeCertificateExpiring"}', value: 1}
           - {labels: '{alertname="FuseeCertificateRejected"}', value: 1}
+
+  - name: a failed write has stopped an engine
+    interval: 1m
+    input_series:
+      - {series: 'fusee_replica_status{cluster="c",instance="a",status="stopped"}', values: 0 0 1x5}
+    alert_rule_test:
+      - {alertname: FuseeEngineStopped, eval_time: 2m, exp_alerts: []}
+      - alertname: FuseeEngineStopped
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c, instance: a, status: stopped}
+            exp_annotations:
+              summary: 'The engine of a has stopped: read its log, then restart it'
+              runbook: docs/monitoring.md#fuseeenginestopped
+
+  - name: a process ends again and again
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="fusee",cluster="c",instance="a"}', values: 0+60x10}
+    alert_rule_test:
+      - {alertname: FuseeReplicaRestarting, eval_time: 3m, exp_alerts: []}
+      - alertname: FuseeReplicaRestarting
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: fusee, cluster: c, instance: a}
+            exp_annotations:
+              summary: 'a keeps restarting: read its log'
+              runbook: docs/monitoring.md#fuseereplicarestarting
+
+  - name: runs stay held across a failover
+    interval: 1m
+    input_series:
+      - {series: 'fusee_runs_held{cluster="c",instance="a",workflow="order",reason="no-code"}', values: 7x5 stale}
+      - {series: 'fusee_runs_held{cluster="c",instance="b",workflow="order",reason="no-code"}', values: _x6 7x20}
+    alert_rule_test:
+      - {alertname: FuseeRunsHeld, eval_time: 14m, exp_alerts: []}
+      - alertname: FuseeRunsHeld
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, workflow: order, reason: no-code}
+            exp_annotations:
+              summary: '7 runs of order are held in c (no-code)'
+              runbook: docs/monitoring.md#fuseerunsheld
+
+  - name: a disk has become slow
+    interval: 1m
+    input_series:
+      - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="0.004096"}', values: 0x20}
+      - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="0.065536"}', values: 0+100x20}
+      - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="+Inf"}', values: 0+100x20}
+      - {series: 'fusee_log_calibrated_write_seconds{cluster="c",instance="a"}', values: 0.0002x20}
+    alert_rule_test:
+      - {alertname: FuseeLogDeviceSlow, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeLogDeviceSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: 'The disk of a writes over 20 times slower than when it was calibrated'
+              runbook: docs/monitoring.md#fuseelogdeviceslow
+
+  - name: a disk fills up
+    interval: 1m
+    input_series:
+      - {series: 'fusee_data_dir_free_bytes{cluster="c",instance="a"}', values: 450-5x40}
+      - {series: 'fusee_data_dir_size_bytes{cluster="c",instance="a"}', values: 1000x40}
+    alert_rule_test:
+      - {alertname: FuseeDiskWillFill, eval_time: 20m, exp_alerts: []}
+      - alertname: FuseeDiskWillFill
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: 'The disk of a will be full within 4 hours'
+              runbook: docs/monitoring.md#fuseediskwillfill
+
+  - name: an application blocks its loop
+    interval: 1m
+    input_series:
+      - {series: 'fusee_event_loop_lag_seconds_sum{cluster="c",instance="a"}', values: 0+30x20}
+    alert_rule_test:
+      - {alertname: FuseeEventLoopStalled, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeEventLoopStalled
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: 'The event loop of a is blocked or overloaded for over a quarter of the time'
+              runbook: docs/monitoring.md#fuseeeventloopstalled
+
+  - name: steps starve the node's thread
+    interval: 1m
+    input_series:
+      - {series: 'fusee_node_loop_lag_seconds{cluster="c",instance="a"}', values: 0.6x20}
+    alert_rule_test:
+      - {alertname: FuseeNodeThreadLate, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeNodeThreadLate
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: 'The replication thread of a runs late, which risks a failover'
+              runbook: docs/monitoring.md#fuseenodethreadlate
+
+  - name: timers are late
+    interval: 1m
+    input_series:
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="4.096"}', values: 0+10x20}
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="16.384"}', values: 0+100x20}
+      - {series: 'fusee_timer_lateness_seconds_bucket{cluster="c",instance="a",le="+Inf"}', values: 0+100x20}
+    alert_rule_test:
+      - {alertname: FuseeTimersLate, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeTimersLate
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'Timers fire seconds late in c: the primary is overloaded'
+              runbook: docs/monitoring.md#fuseetimerslate
+
+  - name: an upgrade was left half done
+    interval: 1m
+    input_series:
+      - {series: 'fusee_build_info{cluster="c",instance="a",version="1"}', values: 1x130}
+      - {series: 'fusee_build_info{cluster="c",instance="b",version="2"}', values: 1x130}
+    alert_rule_test:
+      - {alertname: FuseeVersionsDiffer, eval_time: 110m, exp_alerts: []}
+      - alertname: FuseeVersionsDiffer
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'The replicas of c run different versions of Fusee: finish the upgrade'
+              runbook: docs/monitoring.md#fuseeversionsdiffer

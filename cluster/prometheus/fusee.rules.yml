@@ -1,5 +1,5 @@
-# Alerts on a group of replicas; docs/metrics.md says what to do about each. They expect a job
-# named fusee, and are quiet through a failover and a rolling restart.
+# Alerts on a group of replicas or a standalone engine. They expect a job named fusee, and none
+# fires for a failover or a rolling restart. `runbook` is a path in Fusee's repository.
 groups:
   - name: fusee
     rules:
@@ -10,12 +10,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'Nothing commits in {{ $labels.cluster }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseenoprimary
       - alert: FuseeAllReplicasDown
         expr: max by (cluster) (up{job="fusee"}) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: 'No replica of {{ $labels.cluster }} answers: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseeallreplicasdown
       # Heartbeats are answered while disks hang, and sent while the application does.
       - alert: FuseeCommitsStuck
         expr: >-
@@ -25,12 +27,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'No quorum of disks writes in {{ $labels.cluster }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseecommitsstuck
       - alert: FuseePrimaryBlocked
         expr: fusee_health_check{check="loop"} == 0 and ignoring (check) fusee_replica_is_primary == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: 'No run goes on in {{ $labels.cluster }}: the event loop of {{ $labels.instance }} is blocked'
+          runbook: docs/monitoring.md#fuseeprimaryblocked
       # Of two views there may be two for a moment, as scrapes are not simultaneous.
       - alert: FuseeTwoPrimariesInOneView
         expr: >-
@@ -39,36 +43,42 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'An invariant is broken in {{ $labels.cluster }}: stop it, and keep its logs'
+          runbook: docs/monitoring.md#fuseetwoprimariesinoneview
       - alert: FuseeNoReplicaToSpare
         expr: min by (cluster) (fusee_quorum_margin_replicas and fusee_group_replicas > 1) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'The next loss stops commits in {{ $labels.cluster }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseenoreplicatospare
       - alert: FuseeReplicaDown
         expr: up{job="fusee"} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} does not answer: look at its process and its log'
+          runbook: docs/monitoring.md#fuseereplicadown
       - alert: FuseeReplicaNotNormal
         expr: fusee_replica_status{status="normal"} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.replica }} takes no part: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseereplicanotnormal
       - alert: FuseeReplicaInTrouble
         expr: fusee_replica_flag{flag=~"full|disputed|store_stuck|repairing|undecided"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.replica }} is {{ $labels.flag }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseereplicaintrouble
       - alert: FuseeBackupOfNoUse
         expr: max by (cluster, peer, flag) (fusee_peer_flag) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.peer }} is {{ $labels.flag }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseebackupofnouse
       - alert: FuseeFrequentViewChanges
         expr: >-
           max by (cluster) (sum by (cluster, replica)
@@ -76,26 +86,100 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.cluster }} keeps losing its primary: see fusee cluster history'
+          runbook: docs/monitoring.md#fuseefrequentviewchanges
       - alert: FuseeDiskDamaged
         expr: time() - fusee_repair_timestamp_seconds < 3600
         labels: {severity: warning}
         annotations:
           summary: 'Damage was repaired on {{ $labels.replica }}: plan to replace its disk'
+          runbook: docs/monitoring.md#fuseediskdamaged
       - alert: FuseeClockApart
         expr: max by (cluster, peer) (abs(fusee_clock_offset_seconds)) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'The clock of {{ $labels.peer }} is wrong: look at its time service'
+          runbook: docs/monitoring.md#fuseeclockapart
       - alert: FuseeCertificateExpiring
         expr: fusee_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: 'The certificate of {{ $labels.replica }} ends soon: renew its files'
+          runbook: docs/monitoring.md#fuseecertificateexpiring
       - alert: FuseeCertificateRejected
         expr: fusee_tls_renewal_rejected == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.replica }} does not use its renewed certificate: its log says why'
+          runbook: docs/monitoring.md#fuseecertificaterejected
+      - alert: FuseeEngineStopped
+        expr: fusee_replica_status{status="stopped"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The engine of {{ $labels.instance }} has stopped: read its log, then restart it'
+          runbook: docs/monitoring.md#fuseeenginestopped
+      - alert: FuseeReplicaRestarting
+        expr: changes(process_start_time_seconds{job="fusee"}[15m]) >= 4
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} keeps restarting: read its log'
+          runbook: docs/monitoring.md#fuseereplicarestarting
+      # A rolling upgrade may hold new runs for some minutes. The range bridges a failover.
+      - alert: FuseeRunsHeld
+        expr: max by (cluster, workflow, reason) (max_over_time(fusee_runs_held[1m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} runs of {{ $labels.workflow }} are held in {{ $labels.cluster }} ({{ $labels.reason }})'
+          runbook: docs/monitoring.md#fuseerunsheld
+      - alert: FuseeLogDeviceSlow
+        expr: >-
+          histogram_quantile(0.99, rate(fusee_log_write_duration_seconds_bucket[5m]))
+          > 20 * fusee_log_calibrated_write_seconds > 0.005
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} writes over 20 times slower than when it was calibrated'
+          runbook: docs/monitoring.md#fuseelogdeviceslow
+      - alert: FuseeDiskWillFill
+        expr: >-
+          predict_linear(fusee_data_dir_free_bytes[4h], 4 * 3600) < 0
+          and fusee_data_dir_free_bytes / fusee_data_dir_size_bytes < 0.4
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} will be full within 4 hours'
+          runbook: docs/monitoring.md#fuseediskwillfill
+      - alert: FuseeEventLoopStalled
+        expr: rate(fusee_event_loop_lag_seconds_sum[5m]) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The event loop of {{ $labels.instance }} is blocked or overloaded for over a quarter of the time'
+          runbook: docs/monitoring.md#fuseeeventloopstalled
+      - alert: FuseeNodeThreadLate
+        expr: fusee_node_loop_lag_seconds > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The replication thread of {{ $labels.instance }} runs late, which risks a failover'
+          runbook: docs/monitoring.md#fuseenodethreadlate
+      - alert: FuseeTimersLate
+        expr: >-
+          histogram_quantile(0.9,
+          sum by (cluster, le) (rate(fusee_timer_lateness_seconds_bucket[5m]))) > 4.096
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Timers fire seconds late in {{ $labels.cluster }}: the primary is overloaded'
+          runbook: docs/monitoring.md#fuseetimerslate
+      - alert: FuseeVersionsDiffer
+        expr: count by (cluster) (count by (cluster, version) (fusee_build_info)) > 1
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: 'The replicas of {{ $labels.cluster }} run different versions of Fusee: finish the upgrade'
+          runbook: docs/monitoring.md#fuseeversionsdiffer

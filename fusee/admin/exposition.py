@@ -5,18 +5,23 @@ The library's own registry is left alone: it is the application's.
 
 from __future__ import annotations
 
+from itertools import accumulate
 from typing import TYPE_CHECKING
 
-from prometheus_client import CollectorRegistry, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.registry import Collector
 
 from fusee.admin.metrics import CATALOGUE
+from fusee.admin.work_metrics import HISTOGRAMS, WORK_METRICS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from prometheus_client.core import Metric
+
     from fusee.admin.health import Vitals
+    from fusee.base.measurements import Histogram
 
 MEDIA_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _FAMILIES = {"counter": CounterMetricFamily, "gauge": GaugeMetricFamily}
@@ -27,18 +32,42 @@ class _Look(Collector):
 
     def __init__(self, vitals: Vitals) -> None:
         self._vitals = vitals
-
-    def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
-        """Yield each metric of which something is known."""
-        vitals = self._vitals
         named = {"cluster": vitals.cluster, "replica": vitals.replica}
-        who = {label: name for label, name in named.items() if name is not None}
-        for metric in CATALOGUE:
+        self._who = {label: name for label, name in named.items() if name is not None}
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield each metric of which something is known."""
+        families = (*self._numbers(), *self._histograms(), *self._process())
+        return (family for family in families if family.samples)
+
+    def _numbers(self) -> Iterator[Metric]:
+        who = self._who
+        for metric in (*CATALOGUE, *WORK_METRICS):
             family = _FAMILIES[metric.kind](metric.name, metric.help, labels=[*who, *metric.labels])
-            for labels, value in metric.samples(vitals).items():
+            for labels, value in metric.samples(self._vitals).items():
                 family.add_metric([*who.values(), *labels], value)
-            if family.samples:
-                yield family
+            yield family
+
+    def _histograms(self) -> Iterator[Metric]:
+        who = self._who
+        for metric in HISTOGRAMS:
+            family = HistogramMetricFamily(metric.name, metric.help, labels=[*who, *metric.labels])
+            for labels, histogram in metric.read(self._vitals).items():
+                family.add_metric([*who.values(), *labels], _buckets(histogram), histogram.total)
+            yield family
+
+    def _process(self) -> Iterator[Metric]:
+        """Yield the library's standard `process_*` metrics, which exist on Linux only."""
+        for family in ProcessCollector(registry=None).collect():
+            family.samples = [
+                sample._replace(labels=self._who | sample.labels) for sample in family.samples
+            ]
+            yield family
+
+
+def _buckets(histogram: Histogram) -> list[tuple[str, float]]:
+    bounds = [*(f"{bound:.10g}" for bound in histogram.bounds), "+Inf"]
+    return list(zip(bounds, accumulate(histogram.counts), strict=True))
 
 
 def exposition_of(vitals: Vitals) -> bytes:

@@ -76,6 +76,8 @@ class ReasonCode(StrEnum):
     """Its run store cannot be written; whoever leads with such a one lets new work wait."""
     CLOCK_APART = "clock_apart"
     """Its wall clock says something else than those of the others."""
+    RUNS_HELD = "runs_held"
+    """Some runs cannot go on without an operator. This says nothing about the quorum."""
     NOT_INITIALISED = "not_initialised"
     NO_QUORUM = "no_quorum"
     NO_PRIMARY = "no_primary"
@@ -216,6 +218,14 @@ class Newcomer(msgspec.Struct, frozen=True):
     """The primary takes it in as soon as it has the log: somebody waits for that."""
 
 
+class RunCounts(msgspec.Struct, frozen=True):
+    """The open runs of a group, as its primary has counted them."""
+
+    open: int
+    held: dict[str, int]
+    """How many of them are held, by reason."""
+
+
 class GroupView(msgspec.Struct, frozen=True):
     """A group at one look."""
 
@@ -246,6 +256,8 @@ class GroupView(msgspec.Struct, frozen=True):
     """While there is no group: where its replicas are to be, by the application's code."""
     format_level: int = INITIAL_LEVEL
     """The format level that the group has committed (K-4)."""
+    runs: RunCounts | None = None
+    """None unless the primary was asked for them and has answered."""
 
     @property
     def is_initialised(self) -> bool:

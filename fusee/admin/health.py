@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.measurements import Measurements
 from fusee.vr.status import Condition, NodeStatus
 
 if TYPE_CHECKING:
@@ -71,6 +72,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """How old the oldest commit is that the engine has not taken in; None until it had all."""
     refused: dict[str, int] = {}
     """Connections that the health port has refused, by reason; only the port itself knows."""
+    measurements: Measurements | None = None
+    """The live counters of an open engine. Only the metrics page shows them."""
 
 
 class Check(StrEnum):

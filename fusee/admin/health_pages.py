@@ -119,8 +119,10 @@ def _by_name(found: Iterable[Found]) -> dict[str, Any]:
 
 
 def _everything(vitals: Vitals, asked: Asked) -> dict[str, Any]:
+    fields = msgspec.structs.asdict(vitals)
+    del fields["measurements"]
     return {
         "version": __version__,
         "probes": {probe: passes(probe, vitals, asked) for probe in PROBES},
-        **msgspec.structs.asdict(vitals),
+        **fields,
     }

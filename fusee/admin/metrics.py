@@ -2,9 +2,10 @@
 
     Vitals ──> CATALOGUE: each metric reads its own samples ──> fusee.admin.exposition
 
-Nothing is counted for them on any hot path: they are read off what the node publishes anyway. What
-a replica does not know has no sample, never a 0, which would spoil a `min` (MX-2). Labels are our
-own words and the names of members (MX-3). Names are for ever: alerts and dashboards rest on them.
+These are read from the status that the node publishes anyway; `fusee.admin.work_metrics` has the
+metrics that an engine measures. What a replica does not know has no sample, never a 0, which would
+spoil a `min` (MX-2). Labels have bounded values (MX-3). Never rename a metric: users' alerts and
+dashboards depend on the names.
 """
 
 from __future__ import annotations

@@ -13,6 +13,7 @@ import msgspec
 from fusee.admin.asked import Heard
 from fusee.admin.caller import NoAnswer, ask, ask_group
 from fusee.admin.candidates import loss_of
+from fusee.admin.run_counts import with_run_counts
 from fusee.admin.views import changes_of
 from fusee.cli.exits import ExitCode
 from fusee.cli.group_output import (
@@ -65,7 +66,7 @@ _CLEAR = "\x1b[H\x1b[2J"
 def status(
     target: GroupTarget, output: str, every_s: float | None, is_wide: bool, needs_all: bool
 ) -> None:
-    """Show who leads, who lags, and what to do.
+    """Show who leads, who lags, how many runs are open and held, and what to do.
 
     Any one live replica suffices: it names the others, and all are asked. LAG is how long the
     oldest batch waits that a backup's disk does not hold yet, by the primary's word; RTT is how
@@ -76,6 +77,8 @@ def status(
     while True:
         asked = asyncio.run(ask_group(known.seeds, known.tls))
         view = known.judged(asked, tuple(earlier.values()))
+        if view is not None:
+            view = asyncio.run(with_run_counts(view, known.tls))
         _print_look(asked, view, output, is_wide=is_wide, watches=every_s is not None)
         if every_s is None or needs_all:
             if view is None:

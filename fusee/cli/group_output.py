@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.asked import Asked
-    from fusee.admin.group_view import Leader, Newcomer, ReplicaView
+    from fusee.admin.group_view import Leader, Newcomer, ReplicaView, RunCounts
 
 JSON_FORMAT = 1
 """Of the document of `cluster status`. Keys are only ever added."""
@@ -96,7 +96,16 @@ def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
     seen = f"{at} through {view.seen_through}"
     pairs.append(("commit", f"{at_least}{view.commit_op:,}", "seen", seen))
     pairs.append(("format", _level_text(view), "waits", _silence_text(view)))
+    if primary is not None:
+        pairs.append(("runs", *_runs_cells(view.runs)))
     return pairs
+
+
+def _runs_cells(runs: RunCounts | None) -> tuple[str, str, str]:
+    if runs is None:
+        return "?", "held", "? (the primary has not counted them)"
+    held = ", ".join(f"{count:,} {reason}" for reason, count in runs.held.items())
+    return f"{runs.open:,} open", "held", held or "none"
 
 
 def _level_text(view: GroupView) -> str:
@@ -212,6 +221,11 @@ def advice_on(view: GroupView) -> list[str]:
     lines += [f"not a member, does not count: {stray.text}" for stray in view.strays]
     lines += on_newcomers(view)
     codes = {reason.code for reason in view.reasons}
+    if ReasonCode.RUNS_HELD in codes:
+        lines.append(
+            "Held runs go on once the primary runs code that fits them. To see which and why:"
+            " fusee runs list --status held"
+        )
     gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
     if ReasonCode.TWO_PRIMARIES in codes:
         lines.append("Stop the application and report this: an invariant of Fusee is broken")
@@ -225,7 +239,7 @@ def advice_on(view: GroupView) -> list[str]:
         lines.append("Bring back who is missing. To go on without that batch: fusee cluster decide")
     elif ReasonCode.NO_PRIMARY in codes:
         lines.append("A view change takes about a second at most: look again, or --watch 1")
-    elif view.reasons and not view.spare:
+    elif codes - {ReasonCode.RUNS_HELD} and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"The next loss stops commits{remedy}")
     return lines
@@ -257,6 +271,7 @@ def document_of(view: GroupView) -> dict[str, Any]:
         "primary": _leader_document(view.primary),
         "last_primary": _leader_document(view.last_primary),
         "commit_op": view.commit_op,
+        "runs": None if view.runs is None else {"open": view.runs.open, "held": view.runs.held},
         "observed": {"at": time_of(view.seen_at_us), "through": slots.get(view.seen_through)},
         "replicas": [_replica_document(replica) for replica in view.replicas],
         "strays": [{"address": stray.address, "text": stray.text} for stray in view.strays],

@@ -44,6 +44,7 @@ from fusee.vr.state import ReplicaState, ReplicaStatus
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
     from fusee.embed.cluster import Cluster
     from fusee.embed.engine_node import EngineNode
     from fusee.engine.commitlog import GroupLog
@@ -150,6 +151,11 @@ class Assembly:
         """
         if self.submitter is not None:
             self.submitter.report_through(run_after)
+
+    def measure(self, measurements: Measurements) -> None:
+        """Measure the log and the connections from now on."""
+        if self.submitter is not None:
+            self.submitter.measurements = measurements
 
     def come_to_mark(self, store_op: int, state: StoreState) -> None:
         """A run store stands at a mark of the log, and was flushed. Any thread."""

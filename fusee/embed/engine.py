@@ -72,6 +72,7 @@ class Engine(EngineCalls):
         self._opening = opening or Opening()
         self._systemd: SystemdNotifier | None = None
         self._health_server: HealthServer | None = None
+        self._has_health_app = False
         self._options = StartOptions()
         self._joins_group = joins_group
         self._founding: Founding | None = None
@@ -175,6 +176,8 @@ class Engine(EngineCalls):
             self._surroundings,
             has_admin=self._has_admin,
         )
+        if self._has_health_app or self.config.health is not False:
+            self._life.enable_metrics()
         self._serve_health()
         if self.config.systemd_notify:
             self._systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
@@ -244,10 +247,17 @@ class Engine(EngineCalls):
     def health(self) -> HealthApp:
         """The health of this engine as an ASGI application: `app.mount("/health", engine.health)`.
 
-        Answers before the engine is opened, and after it is closed.
+        Answers before the engine is opened, and after it is closed. Without `health=`, the engine
+        measures its runs and steps from the first use of this property.
         """
         from fusee.admin.health_app import HealthApp
 
+        self._has_health_app = True
+        if (life := self._life) is not None:
+            if asyncio._get_running_loop() is life.loop:  # pyright: ignore[reportPrivateUsage]
+                life.enable_metrics()
+            else:
+                life.wake_loop(life.enable_metrics)
         return HealthApp(self._observer().look)
 
     def _observer(self, wake: Wake | None = None) -> Observer:

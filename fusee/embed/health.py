@@ -63,6 +63,7 @@ class Observer:
             stage=Stage.CLOSING if life.core.closing else Stage.OPEN,
             stopped=_why_stopped(life, status),
             status=status,
+            measurements=life.measurements,
             leads=member is None or member.roles.leads,
             has_quorum=assembly.node.may_act_until_ns > self._clock.monotonic_ns(),
             lag_ms=0.0 if member is None or status is None else self._lag_ms(status, member.roles),

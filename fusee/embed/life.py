@@ -20,7 +20,7 @@ from fusee.embed.housekeeping import Housekeeping
 from fusee.embed.last_flush import flush_rest
 from fusee.embed.programs import Loader, Registry
 from fusee.embed.pump import Pump
-from fusee.embed.services import services_of
+from fusee.embed.services import metrics_service, services_of
 from fusee.engine.commitlog import Stopped
 from fusee.engine.core import Core
 from fusee.engine.run import Run
@@ -41,6 +41,7 @@ from fusee.sdk.runlog import emit
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
+    from fusee.base.measurements import Measurements
     from fusee.embed.assembly import Membership
     from fusee.embed.filing import Filing
     from fusee.embed.member import Member
@@ -90,6 +91,9 @@ class Life:
         self.filing: Filing | None = None
         self.services: list[Service] = []
         """Those that have started, in that order."""
+        self.wants_metrics = False
+        self.measurements: Measurements | None = None
+        """What the engine has measured; None until it is open and has a health endpoint."""
         self._closed = False
         self._generation = fork.generation
         self._end: asyncio.Future[None] = loop.create_future()
@@ -121,6 +125,16 @@ class Life:
             release()  # `__aexit__` does not run when `__aenter__` fails.
             raise
         self.was_opened = True
+
+    def enable_metrics(self) -> None:
+        """Measure the work from now on, or from the opening. Idempotent."""
+        if self.wants_metrics:
+            return
+        self.wants_metrics = True
+        if self.was_opened and not self._closed:
+            service = metrics_service(self)
+            service.start()
+            self.services.append(service)
 
     def _go_on(self) -> None:
         """Let the open runs go on; a member's do when it leads."""

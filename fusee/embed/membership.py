@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
     from fusee.embed.cluster import Cluster
     from fusee.embed.stored import Stored
     from fusee.engine.fold import StoreState
@@ -181,6 +182,10 @@ class MemberAssembly(Assembly):
         self.space.listen(on_space)
         self.store.on_new = on_store
         self.thread.attach(partial(run_after, self.seat.hear))
+
+    def measure(self, measurements: Measurements) -> None:
+        """Tell the node's thread, which has the log and the connections."""
+        self.thread.measure(measurements)
 
     def come_to_mark(self, store_op: int, state: StoreState) -> None:
         """Tell the node of a checkpoint."""

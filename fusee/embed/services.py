@@ -48,9 +48,18 @@ def services_of(life: Life) -> list[Service]:
         services.append(AdminSocketService(life, assembly.directory.path))
     if assembly.membership is not None and assembly.membership.requests is not None:
         services.append(RemoteRequestService(life, assembly.membership.requests))
+    if life.wants_metrics:
+        services.append(metrics_service(life))
     if config.telemetry and has_provider():
         services.append(TelemetryService(life))
     return services
+
+
+def metrics_service(life: Life) -> Service:
+    """Return the service that measures an engine. Most engines never import it."""
+    from fusee.embed.metrics_service import MetricsService
+
+    return MetricsService(life)
 
 
 class WorkerProcessService(Service):

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commitlog import CommitLog
+    from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp, Program, Steps
     from fusee.engine.waking import Waking
     from fusee.journal.machine import JournalLimits, Machine
@@ -72,6 +73,7 @@ class Core:
         "journal_limits",
         "load_program",
         "log",
+        "meter",
         "on_append",
         "on_unheard",
         "parking",
@@ -108,6 +110,8 @@ class Core:
         self.wake = wake
         self.say = say
         """Emits log lines of workflow code, once what they tell is committed."""
+        self.meter: Meter | None = None
+        """Counts the work for metrics; None unless the engine has a health endpoint."""
         self.on_append: Callable[[Run, Sequence[AnyRecord]], None] | None = None
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unheard: Callable[[tuple[str, str]], object] = _note_nothing
@@ -157,6 +161,8 @@ class Core:
         ticket = run.last_ticket = self.log.append(run.shard, group)
         if is_large:
             self.log.weigh()
+        if self.meter is not None:
+            self.meter.add((ticket, run, records))
         if self.on_append is not None:
             self.on_append(run, records)
         return ticket
@@ -171,6 +177,8 @@ class Core:
         ticket = self.log.append_together(groups)
         for run, records, _ in parts:
             run.last_ticket = ticket
+            if self.meter is not None:
+                self.meter.add((ticket, run, records))
             if self.on_append is not None:
                 self.on_append(run, records)
         if sum(len(group) for _, group in groups) >= WEIGHED_BYTES_MIN:
@@ -266,6 +274,8 @@ class Core:
         keep_arrived(self, run)
         run.held = held
         self.unload(run)
+        if self.meter is not None:
+            self.meter.hold_count += 1
         waiting, run.queries = run.queries, []
         for _, _, reply in waiting:
             self.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))

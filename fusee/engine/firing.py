@@ -32,6 +32,8 @@ def fire_timers(core: Core, timers_max: int) -> None:
         run = core.table.waiting_for(key)
         if run is not None:
             del run.timers[key.position]
+            if core.meter is not None:
+                core.meter.timer_fired(run, key.position, now_us - key.due_us)
             _fired(core, run, key.position)
     core.parking.go_on()
 

@@ -179,6 +179,8 @@ class Roles:
         core.waking = None
         core.timers.clear()  # One by one would take as long as all else here.
         core.parking.end()
+        if core.meter is not None:
+            core.meter.end_reign()
         undecided = self._log.take_undecided()
         uncommitted = collect_uncommitted(core, undecided)
         in_memory = [run for run in core.table.in_memory() if isinstance(run, Run)]

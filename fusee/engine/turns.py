@@ -137,6 +137,8 @@ def _replay_one(core: Core, run: Run, program: Program) -> None:
     """Hand over the next recorded outcome."""
     record = program.machine.next_delivery()
     assert record is not None, "a replay without outcomes has gone live"
+    if core.meter is not None:
+        core.meter.measurements.replayed_events += 1
     payload = record.payload
     assert run.signals is not None
     if record.outcome == Outcome.SIGNAL:

@@ -46,6 +46,8 @@ class Attempt(ObservedStep):
     """One call of a step function; the token by which its result is known."""
 
     cancel_requested = False
+    timed_since_ns: int | None = None
+    """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
     forward: Callable[[Arrival | AttemptFailed], None] | None = None
     """Set when the primary is deposed while the function runs: takes its result instead (LD-6)."""
     timer: asyncio.TimerHandle | None = None

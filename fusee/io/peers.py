@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from random import Random
 
+    from fusee.base.measurements import PeerTraffic
     from fusee.io.lines import Lines
     from fusee.io.tls import Tls
     from fusee.io.visits import Desk
@@ -104,6 +105,7 @@ class Peers:
         """Connections that were refused or ended by a fault, by reason."""
         self.dropped: Counter[int] = Counter()
         """Messages that found no connection or no room, by slot."""
+        self._traffic: PeerTraffic | None = None
         self._owner = owner
         self._random = random
         self._tls = tls
@@ -239,6 +241,11 @@ class Peers:
 
     # ------------------------------------------------------------ messages
 
+    def measure(self, traffic: PeerTraffic) -> None:
+        """Count the protocol messages in `traffic` from now on."""
+        traffic.dropped = self.dropped
+        self._traffic = traffic
+
     def send(self, slot: int, message: AnyMessage) -> None:
         """Send a message to a member, if it can be spoken to now."""
         connection = self._up.get(slot)
@@ -247,6 +254,9 @@ class Peers:
                 self._last_frame = message_frame(self.me.group_id, encode(message))
                 self._last_message = message
             if connection.send(self._last_frame):
+                if self._traffic is not None:
+                    self._traffic.sent[slot, type(message)] += 1
+                    self._traffic.sent_bytes[slot] += len(self._last_frame)
                 return
         self.dropped[slot] += 1
 
@@ -389,6 +399,8 @@ class Peers:
             if (lines := self._lines_of(connection)) is not None:
                 lines.heard(connection, message)
         elif not self._has_failed and self._up.get(peer.slot) is connection:
+            if self._traffic is not None:
+                self._traffic.received[peer.slot, type(message)] += 1
             self._owner.on_message(peer.slot, message)
 
     def emptied(self, connection: PeerConnection) -> None:

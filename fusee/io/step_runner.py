@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.engine.core import Core
+    from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp
     from fusee.engine.run import Run
     from fusee.io.lag_admission import MeasureLag
@@ -97,6 +98,8 @@ class StepRunner:
         self._idle: asyncio.Future[None] | None = None
         self._shell = Shell(loop)
         self.closing = False
+        self.meter: Meter | None = None
+        """Times a sample of the functions; None unless the engine has a health endpoint."""
         self.prepare_context: Callable[[Attempt], object] = CURRENT.set
         """Sets the context variables of an attempt; called in its context, before its function."""
 
@@ -241,6 +244,8 @@ class StepRunner:
         if not attempt.first_us:
             attempt.first_us = self._log.recent_us
         self._attempts[attempt] = None
+        if self.meter is not None and self.meter.step_samples_left:
+            attempt.timed_since_ns = self.meter.begin_step_sample()
         on_start = functools.partial(self._begin_timeout, attempt) if attempt.op.timeout_s else None
         if queue is self._waiting_sync:
             self._begin_thread(attempt, on_start)
@@ -257,6 +262,8 @@ class StepRunner:
         variables.run(self.prepare_context, attempt)
         if op.timeout_s is not None:
             self._begin_timeout(attempt)
+        if self.meter is not None and self.meter.step_samples_left:
+            attempt.timed_since_ns = self.meter.begin_step_sample()
         enter(loop, shell.task)
         try:
             # Asked in this frame: nothing may come between the proof and the call.
@@ -398,7 +405,14 @@ class StepRunner:
         step_lost(attempt.run, attempt, attempt.op.position)
         return True
 
+    def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
+        assert self.meter is not None
+        attempt.timed_since_ns = None  # A function that has timed out may still return.
+        self.meter.end_step_sample(attempt.run, began_ns)
+
     def _returned(self, attempt: Attempt, value: Any) -> None:
+        if attempt.timed_since_ns is not None:
+            self._end_sample(attempt, attempt.timed_since_ns)
         op = attempt.op
         assert op.codec is not None, "a step knows how its result is written"
         try:
@@ -468,6 +482,8 @@ class StepRunner:
 
     def _fail(self, attempt: Attempt, error: BaseException) -> None:
         """An attempt failed: another one, or the step's outcome."""
+        if attempt.timed_since_ns is not None:
+            self._end_sample(attempt, attempt.timed_since_ns)
         # The successor may not know of a cancellation: its record can be undecided.
         if attempt.cancel_requested and attempt.forward is None:
             self._finish(attempt, error)

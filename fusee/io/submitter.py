@@ -36,6 +36,7 @@ from fusee.io.wakeup import Wake, Wakeup
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
     from fusee.log.device import Device
 
 OnDone = Callable[[BaseException | None], None]
@@ -69,6 +70,8 @@ class Submitter:
         self.busy = False
         """Whether a write is with the thread. Read only."""
         self.mode = SubmitMode(device.flush_ns)
+        self.measurements: Measurements | None = None
+        """Takes the duration and the size of each write, if the engine has a health endpoint."""
         self._device = device
         self._is_owner_busy = is_owner_busy
         self._wake = wake
@@ -96,6 +99,9 @@ class Submitter:
         """
         assert not self.busy, "one write in flight"
         assert not self._is_closed, "submit after close"
+        measurements = self.measurements
+        if measurements is not None:
+            measurements.written_bytes += len(data)
         start_ns = self._clock_ns()
         if self.mode.uses_thread(start_ns) and self._has_thread():
             self._hand_over((file, offset, data, on_done))
@@ -109,6 +115,8 @@ class Submitter:
                 raise
             return
         now_ns = self._clock_ns()
+        if measurements is not None:
+            measurements.write_duration.observe((now_ns - start_ns) / 1e9)
         if now_ns - start_ns > WRITE_NS_INLINE_MAX:
             self.mode.on_slow_inline_write(now_ns)
         on_done(None)
@@ -161,6 +169,8 @@ class Submitter:
         if ended is not None:
             self.busy = False
             on_done, error, took_ns = ended
+            if self.measurements is not None:
+                self.measurements.write_duration.observe(took_ns / 1e9)
             self.mode.on_thread_write(took_ns)
             on_done(error)
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
     from fusee.io.surroundings import Surroundings
     from fusee.io.wakeup import Wake
     from fusee.log.device import Device
@@ -90,6 +91,10 @@ class MemberLog:
     def lead(self, *, leads: bool) -> None:
         """This member leads now, or no more."""
         self._submitter.mode.forced = "thread" if leads else None
+
+    def measure(self, measurements: Measurements) -> None:
+        """Measure the writes from now on."""
+        self._submitter.measurements = measurements
 
     def close(self) -> bool:
         """Release the disk; False if a write hangs in the system and the device stays open."""

@@ -35,11 +35,13 @@ from fusee.node.handover_line import HandoverLine
 from fusee.node.lag_probe import LagProbe
 from fusee.node.member_desk import MemberDesk
 from fusee.node.store_line import StoreLine
+from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.base.ids import OpNumber, Reign
+    from fusee.base.measurements import Measurements
     from fusee.io.surroundings import Surroundings
     from fusee.io.tls import Tls
     from fusee.io.wakeup import Wake
@@ -84,6 +86,10 @@ class OpenedLog(Protocol):
         A backup has nothing to do during its flush and writes inline where the disk is fast; a
         primary hears the others meanwhile, so its writes belong into a thread of their own.
         """
+        ...
+
+    def measure(self, measurements: Measurements) -> None:
+        """Measure the writes from now on."""
         ...
 
     def look(self) -> None:
@@ -153,6 +159,7 @@ class NodeThread:
         self._reporter: ChangeReporter
         self._history_writer = Errands(surroundings.run_apart, self._wake, "fusee-history")
         self._leads = False
+        self._measurements: Measurements | None = None
         self._opened: Future[int] = Future()
         self._thread: Thread | None = None
         self._short_switches = short_switches
@@ -183,6 +190,16 @@ class NodeThread:
         """Say who hears of news, on the engine's thread."""
         self._on_news = on_news
         self._up.ring()
+
+    def measure(self, measurements: Measurements) -> None:
+        """Measure writes, messages and view changes from now on. The node must be open."""
+
+        def begin() -> None:
+            self._measurements = measurements
+            self._log.measure(measurements)
+            self._peers.measure(measurements.peers)
+
+        self._wake(begin)
 
     def close(self, timeout_s: float = CLOSE_S) -> bool:
         """End the thread and all it has; False if its disk hangs and something is left behind."""
@@ -402,7 +419,10 @@ class NodeThread:
         if not watched.unreported_views:
             return
         while watched.unreported_views:
-            self._reporter.report_view(watched.unreported_views.popleft())
+            change = watched.unreported_views.popleft()
+            self._reporter.report_view(change)
+            if self._measurements is not None and change.cause is not Cause.STARTED:
+                self._measurements.view_change_duration.observe(change.took_ms / 1000)
         if self._history_file is not None and not self._is_history_unsaved:
             self._is_history_unsaved = True
             self._history_writer.add(self._save_history)

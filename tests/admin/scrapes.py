@@ -9,6 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from fusee.admin.health import Certificate, Vitals
 from fusee.admin.health_pages import page_of
+from fusee.base.measurements import DiskUsage, Measurements
 from tests.node.groups import Group
 from tests.node.looks import vitals
 
@@ -17,12 +18,28 @@ class Scrape:
     """The samples of one answer."""
 
     def __init__(self, text: str) -> None:
-        families = text_string_to_metric_families(text)
+        families = list(text_string_to_metric_families(text))
+        self._histograms = {family.name for family in families if family.type == "histogram"}
         self.samples = [sample for family in families for sample in family.samples]
 
     @property
     def names(self) -> set[str]:
-        return {sample.name for sample in self.samples}
+        """Fusee's own metrics; a histogram has one name."""
+        parts = {f"{name}_{end}" for name in self._histograms for end in ("bucket", "sum", "count")}
+        names = {sample.name for sample in self.samples if sample.name.startswith("fusee_")}
+        return (names - parts) | self._histograms
+
+    def nonzero(self, name: str) -> dict[tuple[str, ...], float]:
+        """Return the samples that are not 0, by the metric's own labels in alphabetical order."""
+        return {
+            tuple(
+                value
+                for label, value in sorted(one.labels.items())
+                if label not in ("cluster", "replica")
+            ): one.value
+            for one in self.samples
+            if one.name == name and one.value
+        }
 
     def get(self, name: str, **labels: str) -> float | None:
         """Return the value of the one sample with these labels, None where there is none."""
@@ -58,7 +75,12 @@ def knowing_everything() -> Vitals:
     assert found.status is not None
     learner = replace(found.status.peers[0], lag=3)
     status = replace(found.status, repaired_at_us=1, learners=(learner,), refused={"no TLS": 1})
-    return replace(found, status=status, certificate=Certificate(2e9, {"ok": 0, "rejected": 0}))
+    certificate = Certificate(2e9, {"ok": 0, "rejected": 0})
+    measurements = Measurements(["checkout"])
+    measurements.open_runs = measurements.pending_timers = measurements.applied_op = 1
+    measurements.held_runs = {("checkout", "no-code"): 1}
+    measurements.calibrated_write_s, measurements.disk = 0.001, DiskUsage(3, 2, 1)
+    return replace(found, status=status, certificate=certificate, measurements=measurements)
 
 
 if __name__ == "__main__":

@@ -14,13 +14,14 @@ from msgspec.structs import fields, replace
 from fusee.admin.group_view import GroupView, Part, ReasonCode, ReplicaView
 from fusee.admin.health import Stage, Vitals
 from fusee.admin.metrics import CATALOGUE
+from fusee.admin.work_metrics import HISTOGRAMS, WORK_METRICS
 from tests.admin.scrapes import knowing_everything, scrape
 from tests.admin.test_health import vitals_of
 from tests.node.groups import Group
 from tests.node.looks import look, vitals
 
 ROOT = Path(__file__).parents[2]
-NAMES = {metric.name for metric in CATALOGUE}
+NAMES = {metric.name for metric in (*CATALOGUE, *WORK_METRICS, *HISTOGRAMS)}
 OF_WHO_ASKS = None
 """What only the one who asks all replicas knows; Prometheus has `up`, `instance` and its times."""
 
@@ -62,6 +63,7 @@ OF_A_GROUP = {
     "confirmed_op": "fusee_log_commit_op",
     "commit_op": "fusee_log_commit_op",
     "replicas": "fusee_group_replicas",
+    "runs": "fusee_runs_open",
     "newcomers": "fusee_learner_lag_ops",
 } | dict.fromkeys(
     ("reasons", "answering", "seen_at_us", "seen_through", "strays", "planned"), OF_WHO_ASKS
@@ -80,6 +82,7 @@ REASONS = {
     ReasonCode.DISK_FULL: ("fusee_replica_flag", {"flag": "full"}),
     ReasonCode.STORE_STUCK: ("fusee_replica_flag", {"flag": "store_stuck"}),
     ReasonCode.CLOCK_APART: ("fusee_clock_offset_seconds", {}),
+    ReasonCode.RUNS_HELD: ("fusee_runs_held", {}),
     ReasonCode.NOT_INITIALISED: ("fusee_health_check", {"check": "founded"}),
     ReasonCode.NO_QUORUM: ("fusee_replica_has_primary", {}),
     ReasonCode.NO_PRIMARY: ("fusee_replica_has_primary", {}),
@@ -242,10 +245,23 @@ def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
     everything = scrape(knowing_everything())
 
     assert set(re.findall(r"^\| `(fusee_\w+)`", page, re.M)) == NAMES
-    assert set(re.findall(r"fusee_\w+", rules + page)) <= NAMES
-    assert set(re.findall(r"^\| (Fusee\w+)", page, re.M)) == set(re.findall(r"alert: (\w+)", rules))
+    named = re.findall(r"\bfusee_\w+", rules + page + (ROOT / "docs/monitoring.md").read_text())
+    assert set(named) <= NAMES | {sample.name for sample in everything.samples}
     selectors = re.findall(r'(fusee_\w+)\{(\w+)=~?"([^"]+)"', rules)
     assert selectors
     for name, label, words in selectors:
         known = {one.labels[label] for one in everything.samples if one.name == name}
         assert set(words.split("|")) <= known, name
+
+
+def test_each_alert_has_a_test_and_links_to_its_section_of_the_runbook():
+    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
+    tests = (ROOT / "cluster/prometheus/fusee.rules.test.yml").read_text()
+    sections = re.findall(r"^### (Fusee\w+)$", (ROOT / "docs/monitoring.md").read_text(), re.M)
+    alerts = re.findall(r"alert: (\w+)", rules)
+
+    assert sections == alerts
+    assert re.findall(r"runbook: (\S+)", rules) == [
+        f"docs/monitoring.md#{alert.lower()}" for alert in alerts
+    ]
+    assert set(re.findall(r'alertname(?:="|: )(\w+)', tests)) == set(alerts)

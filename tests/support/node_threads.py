@@ -36,6 +36,9 @@ class RamLog:
     def lead(self, *, leads: bool) -> None:
         self.leads.append(leads)
 
+    def measure(self, measurements: object) -> None:
+        """It lies in memory: there are no writes to measure."""
+
     def look(self) -> None:
         """It lies in memory: there is nothing to see to."""
 

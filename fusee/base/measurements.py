@@ -1,0 +1,119 @@
+"""The counters and histograms in which an engine measures its work.
+
+An engine has one `Measurements` if it has a health endpoint, and none otherwise. Each field has one
+writing thread. A scrape reads the fields from another thread without a lock, so two of its values
+may be a moment apart. `fusee.admin.work_metrics` gives them their names.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+FAST_S = tuple(8e-6 * 2**power for power in range(21))
+"""Bucket bounds from 8 µs to 8.4 s."""
+SLOW_S = tuple(0.001 * 4**power for power in range(12))
+"""From 1 ms to 70 minutes."""
+COUNTS = tuple(float(2**power) for power in range(13))
+SIZES_BYTES = tuple(float(128 * 4**power) for power in range(10))
+
+WORKFLOW_LABELS_MAX = 200
+OTHER_WORKFLOW = "_other"
+"""The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
+RUN_OUTCOMES = ("completed", "failed", "cancelled", "terminated", "timed_out", "continued")
+
+
+class Histogram:
+    """Counts values by bucket. The last bucket has no upper bound."""
+
+    __slots__ = ("bounds", "counts", "total")
+
+    def __init__(self, bounds: Sequence[float]) -> None:
+        self.bounds = bounds
+        self.counts = [0] * (len(bounds) + 1)
+        self.total = 0.0
+
+    def observe(self, value: float) -> None:
+        """Count a value in the first bucket whose bound is not below it."""
+        self.counts[bisect_left(self.bounds, value)] += 1
+        self.total += value
+
+
+class WorkflowMeasurements:
+    """What the runs of one workflow have done. The counters include committed work only (MX-4)."""
+
+    __slots__ = (
+        "runs_finished",
+        "runs_started",
+        "step_duration",
+        "step_retries",
+        "steps_completed",
+        "steps_failed",
+    )
+
+    def __init__(self) -> None:
+        self.runs_started = 0
+        self.runs_finished = dict.fromkeys(RUN_OUTCOMES, 0)
+        self.steps_completed = 0
+        self.steps_failed = 0
+        self.step_retries = 0
+        self.step_duration = Histogram(SLOW_S)
+
+
+@dataclass(slots=True)
+class PeerTraffic:
+    """The protocol messages of a replica, by the peer's slot. Written by the node's thread."""
+
+    sent: Counter[tuple[int, type]] = field(default_factory=Counter[tuple[int, type]])
+    received: Counter[tuple[int, type]] = field(default_factory=Counter[tuple[int, type]])
+    sent_bytes: Counter[int] = field(default_factory=Counter[int])
+    dropped: Counter[int] = field(default_factory=Counter[int])
+
+
+@dataclass(frozen=True, slots=True)
+class DiskUsage:
+    """The file system of a data directory, and the share of the log."""
+
+    size_bytes: int
+    free_bytes: int
+    log_bytes: int
+
+
+class Measurements:
+    """Everything that one engine has measured since it was opened. None means not known."""
+
+    def __init__(self, workflow_names: Iterable[str]) -> None:
+        names = [*sorted(set(workflow_names))[:WORKFLOW_LABELS_MAX], OTHER_WORKFLOW]
+        self.workflows = {name: WorkflowMeasurements() for name in names}
+        self.open_runs: int | None = None
+        self.held_runs: dict[tuple[str, str], int] | None = None
+        """By workflow label and reason. It is replaced as a whole, never changed."""
+        self.pending_timers: int | None = None
+        self.replayed_events = 0
+        self.timer_lateness = Histogram(SLOW_S)
+        self.loop_lag = Histogram(FAST_S)
+        self.commit_duration = Histogram(FAST_S)
+        self.step_gate_wait = Histogram(FAST_S)
+        self.output_gate_wait = {"ack": Histogram(FAST_S), "result": Histogram(FAST_S)}
+        self.batch_groups = Histogram(COUNTS)
+        self.batch_bytes = Histogram(SIZES_BYTES)
+        self.write_duration = Histogram(FAST_S)
+        self.written_bytes = 0
+        self.calibrated_write_s: float | None = None
+        self.applied_op: int | None = None
+        self.disk: DiskUsage | None = None
+        self.view_change_duration = Histogram(FAST_S)
+        self.peers = PeerTraffic()
+
+    def label_of(self, workflow: str) -> str:
+        """Return the label under which a workflow is counted."""
+        return workflow if workflow in self.workflows else OTHER_WORKFLOW
+
+    def of_workflow(self, workflow: str) -> WorkflowMeasurements:
+        """Return the counters that include the runs of a workflow."""
+        return self.workflows.get(workflow) or self.workflows[OTHER_WORKFLOW]

@@ -1,0 +1,178 @@
+"""Count runs and steps from their committed records, and time a sample of the commits.
+
+A step pays only for one entry in a list. `count_committed` reads that list later, and only as far
+as the gate has opened. Replay appends no records, so it counts nothing (MX-4).
+
+Reading the clock for each step would cost too much. So after each `count_committed` the next few
+appends and step functions are timed: all of them on a quiet engine, few on a busy one (MX-5).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from operator import itemgetter
+from typing import TYPE_CHECKING
+
+from fusee.record.kinds import (
+    SCHEDULED_READ_ONLY,
+    AttemptFailed,
+    Closed,
+    Completed,
+    OpKind,
+    Outcome,
+    Scheduled,
+    SignalReceived,
+    Started,
+    Status,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from fusee.base.ids import Ticket
+    from fusee.base.measurements import Histogram, Measurements, WorkflowMeasurements
+    from fusee.engine.gate import Gate
+    from fusee.engine.run import Run
+    from fusee.record.kinds import AnyRecord
+
+    Appended = tuple[Ticket, Run, Sequence[AnyRecord]]
+
+SAMPLES_MAX = 8
+"""How many appends, and how many step functions, are timed after each `count_committed`."""
+_OUTCOME_LABELS: dict[int, str] = {status: status.name.lower() for status in Status}
+
+
+class Meter:
+    """Measures the work of one `Core`. Not thread-safe: use it on the core's thread."""
+
+    __slots__ = (
+        "_append_samples_left",
+        "_appended",
+        "_gate",
+        "_monotonic_ns",
+        "_not_steps",
+        "add",
+        "hold_count",
+        "measurements",
+        "step_samples_left",
+    )
+
+    def __init__(
+        self, measurements: Measurements, gate: Gate, monotonic_ns: Callable[[], int]
+    ) -> None:
+        self.measurements = measurements
+        self.hold_count = 0
+        """How often a run has been held."""
+        self.step_samples_left = self._append_samples_left = SAMPLES_MAX
+        self.add: Callable[[Appended], None] = self._add_timed
+        """Takes each appended group. Between samples this is the list's own `append`."""
+        self._gate = gate
+        self._monotonic_ns = monotonic_ns
+        self._appended: list[Appended] = []
+        self._not_steps: dict[Run, set[int]] = {}
+        """Positions of sleeps and messages whose `Completed` is to come: it looks like a step's."""
+
+    def count_committed(self) -> None:
+        """Count the records that have committed since the last call, and take new samples."""
+        appended = self._appended
+        count = bisect_right(appended, self._gate.committed, key=itemgetter(0))
+        self._count(appended[:count])
+        del appended[:count]
+        self.step_samples_left = self._append_samples_left = SAMPLES_MAX
+        self.add = self._add_timed
+
+    def end_reign(self) -> None:
+        """Another replica leads. Forget the records that are not known to have committed."""
+        self.count_committed()
+        self._appended.clear()
+        self._not_steps.clear()
+
+    def timer_fired(self, run: Run, position: int, late_us: int) -> None:
+        """A timer of a run is about to fire."""
+        self.measurements.timer_lateness.observe(late_us / 1e6)
+        op = None if run.program is None else run.program.pending.get(position)
+        if op is not None and op.kind is OpKind.SLEEP:
+            self._not_steps.setdefault(run, set()).add(position)
+
+    def begin_step_sample(self) -> int:
+        """Use up one of `step_samples_left`; return the time to pass to `end_step_sample`."""
+        self.step_samples_left -= 1
+        return self._monotonic_ns()
+
+    def end_step_sample(self, run: Run, began_ns: int) -> None:
+        """A step function that was timed has returned, raised or timed out."""
+        counters = self.measurements.of_workflow(run.facts().workflow)
+        counters.step_duration.observe((self._monotonic_ns() - began_ns) / 1e9)
+
+    # ------------------------------------------------------------ counting
+
+    def _count(self, appended: list[Appended]) -> None:
+        """This loop sees two records of each step, so it handles those without any call."""
+        of_workflow, not_steps = self.measurements.of_workflow, self._not_steps
+        counters, last_run = of_workflow(""), None
+        step, value = OpKind.STEP, Outcome.VALUE
+        for _, run, records in appended:
+            if run is not last_run:
+                counters, last_run = of_workflow((run.started or run.facts()).workflow), run
+            for record in records:
+                if type(record) is Scheduled and record.op is step:
+                    continue
+                if type(record) is Completed and record.outcome is value and run not in not_steps:
+                    counters.steps_completed += 1
+                else:
+                    self._count_record(counters, run, record)
+
+    def _count_record(self, counters: WorkflowMeasurements, run: Run, record: AnyRecord) -> None:
+        if type(record) is Started:
+            counters.runs_started += 1
+        elif type(record) is Closed:
+            counters.runs_finished[_OUTCOME_LABELS[record.status]] += 1
+            self._not_steps.pop(run, None)
+        elif type(record) is AttemptFailed:
+            counters.step_retries += 1
+        elif type(record) is Scheduled and record.op == OpKind.MESSAGE:
+            self._not_steps.setdefault(run, set()).add(record.position)
+        elif type(record) is Completed and not self._take_not_step(run, record.position):
+            # The other outcomes are those of waits.
+            counters.steps_completed += record.outcome == Outcome.VALUE
+            counters.steps_failed += record.outcome == Outcome.FAILURE
+
+    def _take_not_step(self, run: Run, position: int) -> bool:
+        positions = self._not_steps.get(run)
+        if positions is None or position not in positions:
+            return False
+        positions.remove(position)
+        if not positions:
+            del self._not_steps[run]
+        return True
+
+    # ------------------------------------------------------------ timing commits
+
+    def _add_timed(self, appended: Appended) -> None:
+        self._appended.append(appended)
+        self._append_samples_left -= 1
+        if not self._append_samples_left:
+            self.add = self._appended.append
+        ticket, _, records = appended
+        sample = self._monotonic_ns(), self._histograms_of(records)
+        self._gate.when(ticket, self._end_commit_sample, sample)
+
+    def _histograms_of(self, records: Sequence[AnyRecord]) -> list[Histogram]:
+        """Return a histogram for the commit, and one for whatever waits for it."""
+        measurements = self.measurements
+        found = [measurements.commit_duration]
+        for record in records:
+            if type(record) is Scheduled:
+                if record.op == OpKind.STEP and not record.flags & SCHEDULED_READ_ONLY:
+                    found.append(measurements.step_gate_wait)
+            elif type(record) is Started or (type(record) is SignalReceived and not record.sender):
+                found.append(measurements.output_gate_wait["ack"])
+            elif type(record) is Closed:
+                found.append(measurements.output_gate_wait["result"])
+        return found
+
+    def _end_commit_sample(self, sample: tuple[int, list[Histogram]]) -> None:
+        began_ns, histograms = sample
+        duration_s = (self._monotonic_ns() - began_ns) / 1e9
+        for histogram in histograms:
+            histogram.observe(duration_s)

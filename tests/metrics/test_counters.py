@@ -1,0 +1,241 @@
+"""An engine counts its committed work exactly once, and nothing during replay."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import suppress
+
+import pytest
+
+from fusee import Context, Engine, FuseeError, Retry, workflow
+from fusee.admin.health_pages import page_of
+from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
+from fusee.engine.meter import SAMPLES_MAX
+from sim.scenarios.role_group import Group
+from tests.admin.scrapes import Scrape, scrape
+from tests.support.aio import in_loop
+from tests.support.clusters import replicas
+from tests.support.counting import add_one, count_up
+from tests.support.held_writes import SlowDisk
+from tests.support.virtual_time import run_in_virtual_time
+
+
+async def nothing() -> None:
+    """Its record is the same as that of a sleep."""
+
+
+def refuse() -> None:
+    raise ValueError("no")
+
+
+@workflow
+async def varied(ctx: Context) -> None:
+    await ctx.step(nothing)
+    await asyncio.gather(ctx.sleep(0.001), ctx.step(nothing))
+    await ctx.wait_for("never", timeout=0.001, default=None)
+    await ctx.external("listener").signal("go")
+    with suppress(FuseeError):
+        await ctx.external("nobody").signal("go")
+    await ctx.options(retry=Retry(attempts=3, initial=0.001)).step(refuse)
+
+
+@workflow
+async def listener(ctx: Context) -> None:
+    await ctx.step(add_one, 0)
+    await ctx.wait_for("go")
+    await ctx.step(add_one, 1)
+
+
+@workflow(hold_on=(KeyError,))
+async def buggy(ctx: Context) -> None:
+    raise KeyError
+
+
+def measured(engine: Engine) -> Engine:
+    assert engine.health is not None
+    return engine
+
+
+def scraped(engine: Engine) -> Scrape:
+    """Scrape without waiting for the next tick."""
+    engine.life.services[-1].tick()
+    return scrape(engine._observer().look())
+
+
+async def until(engine: Engine, value: float | None, name: str, **labels: str) -> Scrape:
+    while (found := scraped(engine)).get(name, **labels) != value:
+        await asyncio.sleep(0.02)
+    return found
+
+
+@pytest.mark.stays("counts timers, which a run that is brought back fires again")
+@in_loop
+async def test_steps_are_told_from_sleeps_waits_and_messages(tmp_path):
+    async with measured(Engine.open(tmp_path, workflows=[varied, listener])) as engine:
+        before = scraped(engine)
+        listening = await engine.start(listener, "listener")
+        with pytest.raises(FuseeError):
+            await engine.run(varied, "varied")
+        await listening.result()
+        found = await until(engine, 0, "fusee_runs_open")
+        assert not engine.life.core.meter._not_steps
+
+    assert before.get("fusee_steps_total", workflow="varied", outcome="failed") == 0
+    assert found.nonzero("fusee_steps_total") == {
+        ("completed", "varied"): 2,
+        ("failed", "varied"): 1,
+        ("completed", "listener"): 2,
+    }
+    assert found.nonzero("fusee_step_retries_total") == {("varied",): 2}
+    assert found.nonzero("fusee_runs_started_total") == {("varied",): 1, ("listener",): 1}
+    assert found.nonzero("fusee_runs_finished_total") == {
+        ("failed", "varied"): 1,
+        ("completed", "listener"): 1,
+    }
+    assert found.get("fusee_timer_lateness_seconds_count") == 4
+    assert found.get("fusee_log_written_bytes_total") > 0
+    for name in ("commit_duration", "step_gate_wait", "log_write_duration"):
+        assert found.get(f"fusee_{name}_seconds_count") > 0, name
+
+
+async def release(disk: SlowDisk) -> None:
+    """Complete a write from the loop, as a disk does: the commit may start an async step."""
+    asyncio.get_running_loop().call_soon(disk._submitter.release)
+    await disk.settle()
+
+
+@in_loop
+async def test_nothing_is_counted_before_its_commit():
+    disk = SlowDisk()
+    async with measured(disk.engine([count_up])) as engine:
+        running = asyncio.ensure_future(engine.run(count_up, "one", 1))
+        await disk.settle()
+        assert scraped(engine).nonzero("fusee_runs_started_total") == {}
+        run = engine.life.core.table.latest("one")
+        while run.is_open:
+            await release(disk)
+
+        assert scraped(engine).nonzero("fusee_runs_started_total") == {("count_up",): 1}
+        assert scraped(engine).nonzero("fusee_steps_total") == {}
+
+        await release(disk)
+        await running
+        assert scraped(engine).nonzero("fusee_steps_total") == {("completed", "count_up"): 1}
+        await disk.drain()
+
+
+@pytest.mark.stays("counts replayed events")
+@in_loop
+async def test_replay_counts_no_run_and_no_step(tmp_path):
+    async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
+        await engine.start(listener, "one")
+        await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
+
+    async with Engine.open(tmp_path, workflows=[listener]) as engine:
+        assert engine.life.measurements is None
+        run = measured(engine).get(listener, "one")
+        await run.signal("go")
+        await run.result()
+        found = scraped(engine)
+
+    assert found.nonzero("fusee_steps_total") == {("completed", "listener"): 1}
+    assert found.nonzero("fusee_runs_started_total") == {}
+    assert found.get("fusee_replayed_events_total") == 1
+
+
+@in_loop
+async def test_held_runs_include_parked_runs_without_code(tmp_path):
+    async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
+        await engine.start(listener, "one")
+        await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
+        engine.life.core.parking.park(engine.life.core.table.latest("one"))
+
+    async with measured(Engine.open(tmp_path, workflows=[buggy])) as engine:
+        found = await until(engine, 1, "fusee_runs_held", workflow="_other", reason="no-code")
+        assert found.get("fusee_runs_open") == 1
+
+        await engine.start(buggy, "two")
+        await until(engine, 1, "fusee_runs_held", workflow="buggy", reason="hold_on")
+
+        await engine.options(on_conflict="terminate_existing").start(buggy, "one")
+        found = await until(engine, 2, "fusee_runs_held", workflow="buggy", reason="hold_on")
+
+    assert found.nonzero("fusee_runs_held") == {("hold_on", "buggy"): 2}
+    assert found.nonzero("fusee_runs_finished_total") == {("terminated", "_other"): 1}
+
+
+def test_a_busy_engine_counts_every_step_and_times_few(tmp_path):
+    async def work(engine):
+        await measured(engine).run(count_up, "chain", 1_000)
+        return scraped(engine), page_of("status.json", "", engine._observer().look())
+
+    found, status = run_in_virtual_time(work, tmp_path, count_up)
+
+    assert found.nonzero("fusee_steps_total") == {("completed", "count_up"): 1_000}
+    timed = found.get("fusee_step_function_duration_seconds_count", workflow="count_up")
+    assert SAMPLES_MAX <= timed < 100
+    assert found.get("fusee_log_write_duration_seconds_count") >= 1_000
+    assert found.get("fusee_log_batch_groups_bucket", le="1") > 0
+    assert "measurements" not in json.loads(status.body)
+
+
+@pytest.mark.real
+@in_loop
+async def test_a_group_counts_each_step_once_across_a_handover(tmp_path):
+    async with replicas(tmp_path, listener) as group:
+        engines = [measured(engine) for engine in group.engines.values()]
+        first = await group.primary()
+        old = group.engines[first]
+        runs = [await old.start(listener, f"run-{number}") for number in range(5)]
+        await until(old, 5, "fusee_steps_total", workflow="listener", outcome="completed")
+        await group.hand_over(first)
+        new = group.engines[await group.primary(but=first)]
+        for run in runs:
+            await run.signal("go")
+            await run.result()
+        await until(new, 0, "fusee_runs_open")
+        deposed = await until(old, None, "fusee_runs_open")
+
+        steps = [sum(scraped(one).nonzero("fusee_steps_total").values()) for one in engines]
+        assert sorted(steps) == [0, 5, 5]
+        assert "fusee_runs_held" not in deposed.names
+        assert deposed.nonzero("fusee_peer_messages_sent_total")
+        assert deposed.nonzero("fusee_peer_messages_received_total")
+
+
+@in_loop
+async def test_a_deposed_primary_never_counts_what_it_did_not_commit():
+    group = Group()
+    async with group.joined(count_up) as first, group.joined(count_up) as second:
+        measured(first.engine)
+        group.elect(first)
+        await group.settle()
+        core = first.engine.life.core
+        lost = asyncio.ensure_future(first.engine.start(count_up, "lost", 0))
+        while core.log.appended == core.log.committed:
+            await asyncio.sleep(0)
+        group.elect(second)
+        await group.finish(lost)
+        group.elect(first)
+        await group.settle()
+        for name in "abc":  # The tickets of the new reign pass those of the old one.
+            await group.finish(first.engine.run(count_up, name, 0))
+
+        assert scraped(first.engine).nonzero("fusee_runs_started_total") == {("count_up",): 3}
+
+
+def test_workflow_labels_are_bounded():
+    measurements = Measurements(f"flow-{number:03}" for number in range(500))
+
+    assert len(measurements.workflows) == WORKFLOW_LABELS_MAX + 1
+    labels = [measurements.label_of(name) for name in ("flow-000", "flow-499", "unknown")]
+    assert labels == ["flow-000", "_other", "_other"]
+
+
+def test_a_value_on_a_bound_is_in_that_bucket():
+    histogram = Histogram((1.0, 2.0))
+    for value in (0.0, 1.0, 1.5, 2.5):
+        histogram.observe(value)
+
+    assert (histogram.counts, histogram.total) == ([2, 1, 1], 5.0)
