@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
 	test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
-	alerts bench bench-engines clean wheels test-ansible demo-ansible
+	alerts dashboards bench bench-engines clean wheels test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -129,6 +129,10 @@ alerts: $(DEV) ## test the alerts, and lint what a replica exposes; needs promto
 	@$(PROMTOOL) check rules --lint-fatal cluster/prometheus/fusee.rules.yml
 	@$(PROMTOOL) test rules cluster/prometheus/fusee.rules.test.yml
 	@$(BIN)/python -m tests.admin.scrapes | $(PROMTOOL) check metrics
+
+PROMETHEUS ?= prometheus
+dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrapes a group; needs prometheus
+	@PROMETHEUS=$(PROMETHEUS) $(BIN)/python -m pytest -q tests/metrics/test_dashboards.py
 
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
