@@ -54,7 +54,16 @@ services:
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../prometheus/fusee.rules.yml:/etc/prometheus/fusee.rules.yml:ro
-    ports: ["127.0.0.1:9090:9090"]
+    ports: ["127.0.0.1:9090:9090", "127.0.0.1:3000:3000"]
+
+  grafana:
+    profiles: [monitoring]
+    image: grafana/grafana:12.1.0
+    # The provisioned data source expects Prometheus on loopback.
+    network_mode: service:prometheus
+    volumes:
+      - ../grafana/provisioning:/etc/grafana/provisioning:ro
+      - ../grafana/dashboards:/var/lib/grafana/dashboards/fusee:ro
 
 networks:
   default:

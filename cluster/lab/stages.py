@@ -237,6 +237,9 @@ def _require_monitored(lab: Lab) -> None:
         return lab.hosts[0].run(f"promtool query instant http://127.0.0.1:9090 '{expression}'")
 
     wait_until(lambda: "=> 3 " in query("count(fusee_replica_info)"), "three replicas are scraped")
+    lab.hosts[0].run(
+        "ls /var/lib/grafana/dashboards/fusee/*.json /etc/grafana/provisioning/*/*.yml"
+    )
 
 
 STAGES: dict[str, Callable[[Lab], str]] = {

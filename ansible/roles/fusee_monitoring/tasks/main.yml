@@ -47,3 +47,15 @@
     state: started
     enabled: true
   when: not ansible_check_mode
+
+# The role does not install Grafana, which Debian does not package. Grafana reads these when it starts.
+- name: Provision Grafana
+  ansible.builtin.copy:
+    src: "{{ item.src }}"
+    dest: "{{ item.dest }}"
+    mode: "0644"
+    directory_mode: "0755"
+  loop:
+    - {src: dashboards/, dest: /var/lib/grafana/dashboards/fusee/}
+    - {src: provisioning/, dest: /etc/grafana/provisioning/}
+  notify: Restart Grafana if it runs

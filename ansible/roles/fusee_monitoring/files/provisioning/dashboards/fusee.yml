@@ -1,0 +1,1 @@
+../../../../../../cluster/grafana/provisioning/dashboards/fusee.yml

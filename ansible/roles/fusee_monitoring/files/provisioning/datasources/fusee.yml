@@ -1,0 +1,1 @@
+../../../../../../cluster/grafana/provisioning/datasources/fusee.yml
