@@ -24,7 +24,8 @@ async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunT
         while True:
             await asyncio.sleep(0)
             try:
-                run, _ = await client.call(Show(*wanted))
+                shown = await client.call(Show(*wanted))
+                run = shown[0]
             except RunNotFound:
                 run = None
             wanted = growing.send(run)
