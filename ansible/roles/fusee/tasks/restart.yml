@@ -2,7 +2,7 @@
 - name: Check the earlier hosts
   ansible.builtin.import_tasks: restarted.yml
   vars:
-    fusee_expected: "{{ ansible_play_hosts_all[:ansible_play_hosts_all.index(inventory_hostname)] }}"
+    fusee_expected: "{{ ansible_play_hosts_all[: ansible_play_hosts_all.index(inventory_hostname)] }}"
 
 # The command refuses if the others would not form a quorum. A primary hands over first.
 - name: Drain the replica
