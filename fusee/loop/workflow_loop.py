@@ -241,7 +241,7 @@ class WorkflowLoop(IllegalCalls):
 
     # ---------------------------------------------------------------- errors
 
-    get_debug = bool  # Every future asks, so it is no Python function.
+    get_debug: Any = bool  # Every future asks, so it is no Python function.
     """Return False: debug mode would slow each future down and change no order."""
 
     def get_exception_handler(self) -> None:
