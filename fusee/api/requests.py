@@ -106,7 +106,7 @@ class Start(Request[Began], frozen=True, tag="start"):
         return self.request_id.hex()
 
     def at_level(self, format_level: int) -> Self:
-        is_new = format_level >= FormatLevel.FORWARDED_OUTCOMES
+        is_new = format_level >= FormatLevel.START_CONTEXT
         return self if is_new else replace(self, retention_s=None, trace_context={})
 
     def answer_of(self, result: Began) -> Answered:

@@ -25,6 +25,8 @@ class FormatLevel(IntEnum):
     """A deposed primary sends the outcomes of finished steps to its successor."""
     PRIMARY_HEAD = 2
     """A primary tells a member that connects how far it has ordered, which ends doubts (H-12)."""
+    START_CONTEXT = 2
+    """A start carries its workflow's retention, and its caller's trace context."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -217,7 +217,7 @@ class Serving:
                 " run for one that cannot move. Start it again when the deploy has finished"
             )
         elif asked.retention_s is None:
-            advice = level_needed("accept_unknown_workflows", FormatLevel.FORWARDED_OUTCOMES)
+            advice = level_needed("accept_unknown_workflows", FormatLevel.START_CONTEXT)
         else:
             return asked.retention_s
         known = ", ".join(self._registry.versions(asked.workflow)) or "none"
