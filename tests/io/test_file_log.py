@@ -89,7 +89,7 @@ def test_the_bytes_on_disk_are_pinned():
     opened.seal()
     digests = {name: hash128(data).hex() for name, data in opened.device.content.items()}
     assert digests == {
-        "superblock": "cde0a2cd73d5537a95ef15f3fc498581",
+        "superblock": "882fb59f1204a978cd926efc12dd5269",  # Format 2; tests/compat has format 1.
         segment_name(1): "475f37072243d13a68d336142b0be7fd",
         segment_name(2): "23d68a75aa41a1b77ace0e70c568489f",
     }, "every directory in the world is written so; add a format instead"
