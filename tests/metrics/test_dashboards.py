@@ -20,7 +20,7 @@ from urllib.parse import urlencode
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee import Context, Retry, workflow
+from fusee import Context, RetriesExhausted, Retry, workflow
 from fusee.io.dev_certificates import Authority
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
@@ -29,7 +29,7 @@ from tests.support.probes import ask
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "cluster/grafana/dashboards").glob("*.json"))
 PROMETHEUS = os.environ.get("PROMETHEUS")
-PATIENCE_S = 120
+PATIENCE_S = 90
 """Only a failing test waits this long."""
 
 
@@ -74,7 +74,7 @@ async def pack() -> None:
 async def order(ctx: Context) -> None:
     await ctx.step(pack)
     await ctx.sleep(0.01)
-    with suppress(ConnectionError):
+    with suppress(RetriesExhausted):
         await ctx.options(retry=Retry(attempts=2, initial=0.01)).step(flaky)
 
 
@@ -144,6 +144,7 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
             first = await group.primary()
             caller = group.engines[next(name for name in NAMES if name != first)]
             await caller.start(buggy, "held")
+            await caller.run(order, "first")
 
             async def load():
                 for number in count():

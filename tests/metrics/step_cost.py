@@ -1,0 +1,27 @@
+"""A chain of steps with or without metrics, for counting instructions (docs/metrics.md, "Cost").
+
+    python -m tests.metrics.step_cost on|off STEPS
+
+Time is virtual and everything runs on one thread, so the count does not depend on other load.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from fusee import Engine
+from tests.support.counting import count_up
+from tests.support.virtual_time import run_in_virtual_time
+
+
+async def chain(engine: Engine) -> None:
+    if sys.argv[1] == "on":
+        engine.life.enable_metrics()
+    await engine.run(count_up, "chain", int(sys.argv[2]))
+
+
+if __name__ == "__main__":
+    with TemporaryDirectory() as directory:
+        run_in_virtual_time(chain, Path(directory), count_up)
