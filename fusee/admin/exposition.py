@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 MEDIA_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _FAMILIES = {"counter": CounterMetricFamily, "gauge": GaugeMetricFamily}
+_PROCESS = ProcessCollector(registry=None)
+"""Made once: it reads the boot time, which moves with the clock and would look like a restart."""
 
 
 class _Look(Collector):
@@ -58,7 +60,7 @@ class _Look(Collector):
 
     def _process(self) -> Iterator[Metric]:
         """Yield the library's standard `process_*` metrics, which exist on Linux only."""
-        for family in ProcessCollector(registry=None).collect():
+        for family in _PROCESS.collect():
             family.samples = [
                 sample._replace(labels=self._who | sample.labels) for sample in family.samples
             ]

@@ -58,7 +58,7 @@ class WorkflowMeasurements:
 
     def __init__(self) -> None:
         self.runs_started = 0
-        self.runs_finished = dict.fromkeys(RUN_OUTCOMES, 0)
+        self.runs_finished: dict[str, int] = dict.fromkeys(RUN_OUTCOMES, 0)
         self.steps_completed = 0
         self.steps_failed = 0
         self.step_retries = 0

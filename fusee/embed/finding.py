@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+from threading import Lock
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
-from fusee.embed.beside import beside
+from fusee.embed.beside import BREAKS_MAX, END_S_MAX, beside
 from fusee.engine.run import Run
 from fusee.store.failures import unreadable
 from fusee.store.finder import Finder
@@ -63,6 +64,8 @@ class Finding:
         self._run_aside = run_aside
         self._wake = wake
         self._turn = asyncio.Lock()
+        self._in_use = Lock()
+        """Held by the thread that uses the connection, so that `close` can wait for it."""
         self._asked = 0
 
     async def find(self, wanted: Wanted) -> Found:
@@ -84,8 +87,13 @@ class Finding:
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
                 finder = self._finder = self._finder or self._connected()
+
+                def work() -> T:
+                    with self._in_use:
+                        return look(finder, held, now_us)
+
                 return await beside(
-                    lambda: look(finder, held, now_us),
+                    work,
                     "fusee-finder",
                     self._run_aside,
                     self._wake,
@@ -125,8 +133,17 @@ class Finding:
 
     def close(self) -> None:
         """Answer nothing any more. After the store, which in memory has the same connection."""
-        if self._finder is not None:
-            self._finder.close()
+        if self._finder is None:
+            return
+        # Python's sqlite3 must not close a connection that another thread uses.
+        for _ in range(BREAKS_MAX):
+            if self._in_use.acquire(timeout=END_S_MAX / BREAKS_MAX):
+                try:
+                    self._finder.close()
+                finally:
+                    self._in_use.release()
+                return
+            self._finder.break_off()
 
 
 def held_of(runs: Iterable[Run | Finished]) -> Held:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
+import sqlite3
 from collections import Counter
 from contextlib import suppress
 from functools import partial
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.base.measurements import DiskUsage, Measurements
+from fusee.embed.beside import StillWorking
 from fusee.engine.listing import NO_CODE, Wanted
 from fusee.engine.meter import Meter
 from fusee.log.batch import BatchKind, sections
@@ -157,8 +159,8 @@ class MetricsService(Service):
             if core.log.reign == reign and not core.gate.shut:
                 self._measurements.held_runs = held
                 self._held_counted_at = counted_at
-        except (FuseeError, RuntimeError):
-            pass  # The store is busy or unreadable, or there is no thread: try again later.
+        except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
+            pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
         finally:
             pause_s = HELD_PAUSE_FACTOR * (loop.time() - began_s)
             pause_s = min(max(pause_s, HELD_PAUSE_S_MIN), HELD_PAUSE_S_MAX)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sqlite3
+import threading
 from contextlib import suppress
 
 import pytest
@@ -12,6 +14,7 @@ from fusee import Context, Engine, FuseeError, Retry, workflow
 from fusee.admin.health_pages import page_of
 from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
 from fusee.engine.meter import SAMPLES_MAX
+from fusee.store.finder import Finder
 from sim.scenarios.role_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop
@@ -163,6 +166,28 @@ async def test_held_runs_include_parked_runs_without_code(tmp_path):
 
     assert found.nonzero("fusee_runs_held") == {("hold_on", "buggy"): 2}
     assert found.nonzero("fusee_runs_finished_total") == {("terminated", "_other"): 1}
+
+
+@in_loop
+async def test_closing_waits_for_a_count_of_held_runs_that_is_under_way(tmp_path, monkeypatch):
+    began, ends = threading.Event(), []
+
+    def endless(finder, *_):
+        began.set()
+        try:
+            finder._connection.execute(
+                "WITH RECURSIVE up (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM up)"
+                " SELECT count(*) FROM up"
+            )
+        except sqlite3.OperationalError as error:
+            ends.append((str(error), finder._connection.in_transaction))  # Raises if it is closed.
+            raise
+
+    monkeypatch.setattr(Finder, "count", endless)
+    async with measured(Engine.open(tmp_path, workflows=[listener])):
+        await asyncio.to_thread(began.wait)
+
+    assert ends == [("interrupted", False)]
 
 
 def test_a_busy_engine_counts_every_step_and_times_few(tmp_path):
