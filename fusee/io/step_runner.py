@@ -323,6 +323,8 @@ class StepRunner:
             from fusee.io.step_processes import StepProcesses
 
             self._processes = StepProcesses(self._loop, self._processes_max, self._may_call)
+        # The worker gets no context variables, but this call also starts the attempt's span.
+        attempt.op.variables.copy().run(self.prepare_context, attempt)
         self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
 
     def _may_call(self, attempt: Attempt) -> bool:

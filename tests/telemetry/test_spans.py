@@ -13,7 +13,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.sdk.trace.sampling import Decision, StaticSampler
 
-from fusee import Context, Engine, workflow
+from fusee import Context, Engine, step, workflow
 from fusee.embed.services import TelemetryService
 from sim.scenarios.role_group import Group
 from tests.support.aio import in_loop, spin, until
@@ -93,6 +93,26 @@ async def test_an_attempt_that_a_failover_takes_back_is_not_exported(spans):
 
     assert names(spans) == WHOLE_RUN
     assert len({span.context.trace_id for span in spans() if span.name != "signal go"}) == 1
+
+
+@step(process=True)
+def square(number: int) -> int:
+    return number * number
+
+
+@workflow
+async def compute(ctx: Context) -> int:
+    return await ctx.step(square, 7)
+
+
+@pytest.mark.real
+@in_loop
+async def test_a_step_in_a_worker_process_has_its_span(spans):
+    async with Engine.open(":memory:", workflows=[compute]) as engine:
+        assert await engine.run(compute, "a") == 49
+
+    assert names(spans) == ["run compute", "start compute", "step square"]
+    assert len({span.context.trace_id for span in spans()}) == 1
 
 
 @workflow
