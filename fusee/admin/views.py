@@ -49,9 +49,16 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[Change, ...]:
         # A replica that was started and joined the view later is not the reason for it.
         ignored = {_FOLLOWED} if _STARTED in (first.cause, began.cause) else {_FOLLOWED, _STARTED}
         movers = [begun for begun in tellers.values() if begun.cause not in ignored]
+        if not movers:
+            movers = [begun for begun in tellers.values() if _started_before(begun, first.at_us)]
         mover = min(movers, key=lambda begun: begun.at_us) if movers else began
         found.append(
             Change(began.at_us, view, began.primary, before, mover.cause, began.took_ms, mover.by)
         )
         before = began
     return tuple(reversed(found))
+
+
+def _started_before(begun: ViewBegun, at_us: int) -> bool:
+    """Whether this is the first view of a process that was already running at `at_us`."""
+    return begun.cause == _STARTED and begun.at_us - begun.took_ms * 1000 <= at_us

@@ -109,9 +109,19 @@ async def test_the_history_is_the_same_after_all_replicas_have_restarted(tmp_pat
 
 def test_a_replica_that_joins_a_view_later_does_not_become_its_reason():
     followed = {1: [ViewBegun(4, 1, 100, "others", 5)], 2: [ViewBegun(4, 1, 101, "others", 6)]}
-    joined = {0: [ViewBegun(4, 1, 9_000, "started", 30)]}
+    joined = {0: [ViewBegun(4, 1, 9_000_000, "started", 30)]}
 
     assert changes_of(followed | joined) == changes_of(followed)
+
+
+def test_a_replica_that_started_before_a_view_began_is_its_reason_if_there_is_no_other():
+    """After a restart of all replicas, the one that enters the view last may have caused it."""
+    started = {2: [ViewBegun(7, 1, 5_030_000, "started", 1_300)]}
+    followed = {1: [ViewBegun(7, 1, 5_000_000, "others", 140)]}
+    suspected = {0: [ViewBegun(7, 1, 5_040_000, "silence", 150)]}
+
+    assert changes_of(started | followed)[0].cause == "started"
+    assert changes_of(started | followed | suspected)[0].cause == "silence"
 
 
 def test_the_history_of_another_group_is_ignored(tmp_path):
