@@ -10,6 +10,9 @@ HEALTH_PORT = 7003
 
 def split_address(text: str, default_port: int = PORT) -> tuple[str, int]:
     """Return host and port of `HOST`, `HOST:PORT` or `[IPV6]:PORT`. Raises ValueError."""
+    if text.isascii() and text.isdigit():
+        # A resolver would take the number for an IPv4 address: 7003 is 0.0.27.91.
+        raise ValueError(f"{text!r} is a port without a host; write HOST:{text}")
     host, colon, port = text.rpartition(":")
     if not colon or text.endswith("]") or (":" in host and not host.startswith("[")):
         # No port: a name, or an IPv6 address without brackets.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
@@ -20,6 +21,7 @@ from fusee.runtime.config_loader import DEFAULT_ORIGIN
 
 if TYPE_CHECKING:
     from fusee.embed.cluster import Cluster
+    from fusee.runtime.config_loader import LoadedConfig
 
 EXPIRY_WARNING_DAYS = 14
 
@@ -39,6 +41,7 @@ def check() -> None:
     loaded = loaded_config()
     for warning in loaded.warnings:
         click.echo(f"fusee: warning: {warning}", err=True)
+    _check_directory(loaded)
     cluster = cluster_of(loaded)
     role = "a standalone engine"
     if cluster is not None:
@@ -46,6 +49,13 @@ def check() -> None:
         role = f"replica {cluster.me} of {len(cluster.replicas)} in cluster {cluster.name}"
     source = loaded.file or "no file; the environment and the defaults"
     click.echo(f"ok ({source}): {role}, directory {loaded.config.dir}")
+
+
+def _check_directory(loaded: LoadedConfig) -> None:
+    path = loaded.config.dir
+    if os.path.exists(path) and not os.path.isdir(path):
+        origin = loaded.origins.get("dir", DEFAULT_ORIGIN)
+        raise ConfigError(f"{origin}: {path} is not a directory; set dir to another path")
 
 
 def _check_certificates(cluster: Cluster) -> None:

@@ -34,6 +34,8 @@ _COMMAND_VARIABLES = {
     "FUSEE_TLS_KEY",
     "FUSEE_TLS_CA",
 }
+_WRAPPING_TABLES = {"fusee": "fusee", "engine": "engine", "tool": "tool.fusee"}
+"""By their first key, the headers that people put above the settings out of habit."""
 _TABLE_HEADER = re.compile(r"\s*\[+([^\]]*)\]")
 
 
@@ -140,7 +142,7 @@ def _file_entries(path: Path) -> Iterator[_Entry]:
         line = _line_of(key, lines)
         origin = f"{path}:{line}" if line else str(path)
         if key not in SETTINGS:
-            raise ConfigError(f"{origin}: unknown key {key!r}; {_advice_for(key)}")
+            raise ConfigError(f"{origin}: unknown key {key!r}; {_advice_for(key, value)}")
         setting = SETTINGS[key]
         yield _Entry(setting, _converted(setting, value, path.absolute().parent), origin)
 
@@ -185,8 +187,10 @@ def _line_of(key: str, lines: list[str]) -> int | None:
     return None
 
 
-def _advice_for(key: str) -> str:
+def _advice_for(key: str, value: object) -> str:
     table, _, name = key.rpartition(".")
+    if key in _WRAPPING_TABLES and isinstance(value, dict):
+        return f"remove the line [{_WRAPPING_TABLES[key]}]: the settings are at the top level"
     if key == CLUSTER:
         return f"write it as a table, [{CLUSTER}]"
     if table and name in SETTINGS:

@@ -26,6 +26,15 @@ def test_check_accepts_a_file_or_names_the_line(fusee, file):
     assert f"{file}:2: unknown key 'healht'; did you mean 'health'?" in bad.stderr
 
 
+def test_check_refuses_a_directory_that_is_a_file(fusee, file):
+    file.write_text('dir = "fusee.toml"')
+
+    result = fusee("config", "check", "--config", file)
+
+    assert result.exit_code == 2
+    assert f"{file}:1: {file} is not a directory" in result.stderr
+
+
 def test_check_reads_the_certificates(fusee, file):
     file.write_text('[cluster]\nme = "a"\nreplicas = "a=10.0.0.1"\ncertificates = "tls"')
 
