@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import os
 import sys
 import traceback
 from collections.abc import Iterable
@@ -52,6 +53,9 @@ def _import(name: str) -> ModuleType:
     try:
         return importlib.import_module(name)
     except ModuleNotFoundError as error:
+        is_path = "/" in name or (name.endswith(".py") and os.path.isfile(name))
+        if is_path:
+            raise _usage(f"{name!r} is a path, not a module; {_FORM}") from None
         if error.name is not None and (name == error.name or name.startswith(f"{error.name}.")):
             raise _usage(
                 f"there is no module {error.name!r} here; run this in the project's directory, or"

@@ -169,6 +169,7 @@ def test_a_locked_directory_is_refused_naming_its_holder(start_fusee, shop_dir):
         ("tests.support.dev_shop", ["names no workflows; name it as MODULE:ATTR"]),
         ("tests.support.nowhere:x", ["there is no module 'tests.support.nowhere' here"]),
         ("nowhere.app:x", ["there is no module 'nowhere' here", "project's directory"]),
+        ("shop/app.py:x", ["'shop/app.py' is a path, not a module; name it as MODULE:ATTR"]),
         (f"{SHOP}:missing", ["has no attribute 'missing'", "changed_checkout, checkout, failing"]),
         (f"{SHOP}:number", ["shop:number is 7; it must be", "checkout"]),
         (f"{SHOP}:nothing", ["shop:nothing is []; it must be"]),
