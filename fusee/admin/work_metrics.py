@@ -262,7 +262,7 @@ HISTOGRAMS = (
     ),
     HistogramMetric(
         "fusee_log_write_duration_seconds",
-        "The duration of each durable write to the log.",
+        "The duration of a durable write to the log. Sampled.",
         _single(lambda it: it.write_duration),
     ),
     HistogramMetric(

@@ -1,8 +1,8 @@
 """The counters and histograms in which an engine measures its work.
 
-An engine has one `Measurements` if it has a health endpoint, and none otherwise. Each field has one
-writing thread. A scrape reads the fields from another thread without a lock, so two of its values
-may be a moment apart. `fusee.admin.work_metrics` gives them their names.
+An engine has one `Measurements` if it has a health endpoint, and none otherwise. Each measured
+value has one writing thread. A scrape reads the fields from another thread without a lock, so two
+of its values may be a moment apart. `fusee.admin.work_metrics` gives them their names.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ SLOW_S = tuple(0.001 * 4**power for power in range(12))
 COUNTS = tuple(float(2**power) for power in range(13))
 SIZES_BYTES = tuple(float(128 * 4**power) for power in range(10))
 
+WRITE_SAMPLES_MAX = 32
 WORKFLOW_LABELS_MAX = 200
 OTHER_WORKFLOW = "_other"
 """The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
@@ -103,12 +104,19 @@ class Measurements:
         self.batch_groups = Histogram(COUNTS)
         self.batch_bytes = Histogram(SIZES_BYTES)
         self.write_duration = Histogram(FAST_S)
+        self.write_samples_left = WRITE_SAMPLES_MAX
+        """The log's thread counts it down, and the engine's resets it. A race costs one sample."""
         self.written_bytes = 0
         self.calibrated_write_s: float | None = None
         self.applied_op: int | None = None
         self.disk: DiskUsage | None = None
         self.view_change_duration = Histogram(FAST_S)
         self.peers = PeerTraffic()
+
+    def sample_write(self, duration_ns: int) -> None:
+        """Use up one of `write_samples_left` (MX-5)."""
+        self.write_samples_left -= 1
+        self.write_duration.observe(duration_ns / 1e9)
 
     def label_of(self, workflow: str) -> str:
         """Return the label under which a workflow is counted."""

@@ -13,6 +13,7 @@ from bisect import bisect_right
 from operator import itemgetter
 from typing import TYPE_CHECKING
 
+from fusee.base.measurements import WRITE_SAMPLES_MAX
 from fusee.record.kinds import (
     SCHEDULED_READ_ONLY,
     AttemptFailed,
@@ -79,6 +80,7 @@ class Meter:
         self._count(appended[:count])
         del appended[:count]
         self.step_samples_left = self._append_samples_left = SAMPLES_MAX
+        self.measurements.write_samples_left = WRITE_SAMPLES_MAX
         self.add = self._add_timed
 
     def end_reign(self) -> None:
@@ -115,12 +117,13 @@ class Meter:
             if run is not last_run:
                 counters, last_run = of_workflow((run.started or run.facts()).workflow), run
             for record in records:
-                if type(record) is Scheduled and record.op is step:
+                if type(record) is Completed:
+                    if record.outcome is value and run not in not_steps:
+                        counters.steps_completed += 1
+                        continue
+                elif type(record) is Scheduled and record.op is step:
                     continue
-                if type(record) is Completed and record.outcome is value and run not in not_steps:
-                    counters.steps_completed += 1
-                else:
-                    self._count_record(counters, run, record)
+                self._count_record(counters, run, record)
 
     def _count_record(self, counters: WorkflowMeasurements, run: Run, record: AnyRecord) -> None:
         if type(record) is Started:

@@ -71,7 +71,7 @@ class Submitter:
         """Whether a write is with the thread. Read only."""
         self.mode = SubmitMode(device.flush_ns)
         self.measurements: Measurements | None = None
-        """Takes the duration and the size of each write, if the engine has a health endpoint."""
+        """Takes the sizes and durations of writes, if the engine has a health endpoint."""
         self._device = device
         self._is_owner_busy = is_owner_busy
         self._wake = wake
@@ -115,8 +115,8 @@ class Submitter:
                 raise
             return
         now_ns = self._clock_ns()
-        if measurements is not None:
-            measurements.write_duration.observe((now_ns - start_ns) / 1e9)
+        if measurements is not None and measurements.write_samples_left > 0:
+            measurements.sample_write(now_ns - start_ns)
         if now_ns - start_ns > WRITE_NS_INLINE_MAX:
             self.mode.on_slow_inline_write(now_ns)
         on_done(None)
@@ -169,8 +169,8 @@ class Submitter:
         if ended is not None:
             self.busy = False
             on_done, error, took_ns = ended
-            if self.measurements is not None:
-                self.measurements.write_duration.observe(took_ns / 1e9)
+            if self.measurements is not None and self.measurements.write_samples_left > 0:
+                self.measurements.sample_write(took_ns)
             self.mode.on_thread_write(took_ns)
             on_done(error)
 

@@ -200,7 +200,8 @@ def test_a_busy_engine_counts_every_step_and_times_few(tmp_path):
     assert found.nonzero("fusee_steps_total") == {("completed", "count_up"): 1_000}
     timed = found.get("fusee_step_function_duration_seconds_count", workflow="count_up")
     assert SAMPLES_MAX <= timed < 100
-    assert found.get("fusee_log_write_duration_seconds_count") >= 1_000
+    assert 32 < found.get("fusee_log_write_duration_seconds_count") < 500
+    assert found.get("fusee_log_written_bytes_total") >= 1_000 * 512
     assert found.get("fusee_log_batch_groups_bucket", le="1") > 0
     assert "measurements" not in json.loads(status.body)
 
