@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import uuid
 from typing import TYPE_CHECKING, NoReturn, get_args
 
@@ -85,7 +86,11 @@ def start(
         reuse,
     )
     advice = f"repeat the command with --request-id {unique}, and at most one run starts"
-    answered = target.change(SendCall(request), CallAnswered, no_owner, advice)
+    try:
+        answered = target.change(SendCall(request), CallAnswered, no_owner, advice)
+    except CommandFailed as failure:
+        failure.message = _with_flags(failure.message)
+        raise
     began = answered.answer
     assert isinstance(began, Began), began
     if output == JSON:
@@ -105,3 +110,12 @@ def start(
         click.echo(f"{verb} {visible(workflow_id)}/{began.ordinal} (durable)")
     if began.input_differs:
         print_note("that run has other arguments than those given")
+
+
+def _with_flags(message: str) -> str:
+    """Turn the engine's advice for Python, such as `engine.options(reuse='allow')`, into flags."""
+    return re.sub(
+        r"engine\.options\((\w+)='(\w+)'\)",
+        lambda found: f"--{found[1].replace('_', '-')} {found[2]}",
+        message,
+    )

@@ -52,7 +52,7 @@ class News(msgspec.Struct, frozen=True):
     is_halted: bool = False
     """Nothing is ordered for now: there is no quorum, or the lead is being handed over."""
     renewals: int = 0
-    """Counts how often the right to act was renewed after it had run out; steps may wait for it."""
+    """How often the right to act was renewed after it had run out; steps wait for that (GN-15)."""
     confirmed: int = 0
     """Questions up to this one are answered by a quorum (Q-1)."""
     loads: int = 0

@@ -29,6 +29,7 @@ def test_start_checks_the_arguments_and_is_the_same_start_as_from_python(fusee, 
 
     assert first.stdout == repeated.stdout == "started a/1 (durable)\n"
     assert refused.exit_code == 5
+    assert "or --on-conflict use_existing" in refused.stderr
     assert json.loads(joined.stdout)["started"] is False
     assert (found.ordinal, found.input_differs) == (1, False)
 
