@@ -72,7 +72,7 @@ async def until(engine: Engine, value: float | None, name: str, **labels: str) -
     return found
 
 
-@pytest.mark.stays("counts timers, which a run that is brought back fires again")
+@pytest.mark.stays("how often timers fire")
 @in_loop
 async def test_steps_are_told_from_sleeps_waits_and_messages(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[varied, listener])) as engine:
@@ -128,7 +128,7 @@ async def test_nothing_is_counted_before_its_commit():
         await disk.drain()
 
 
-@pytest.mark.stays("counts replayed events")
+@pytest.mark.stays("how many events are replayed")
 @in_loop
 async def test_replay_counts_no_run_and_no_step(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
