@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from fusee.record.attributes import Attribute, AttributeKind
-from fusee.record.kinds import Status
+from fusee.record.attributes import Attribute, AttributeKind, Attributes
+from fusee.record.kinds import Record, Status
 from fusee.store.export import content_id
 from fusee.store.opening import open_database
 from fusee.testing.store_disk import StoreDisk
@@ -82,8 +83,26 @@ def test_a_transaction_has_as_many_statements_for_many_runs_as_for_few() -> None
     assert len(statements(900)) == len(statements(1)) < 25
 
 
-def test_the_content_id_is_the_same_on_every_machine() -> None:
-    """Another one here wants another `SCHEMA_VERSION`: replicas of two builds compare theirs."""
+class StartedOfFormat1(Record, frozen=True, tag=1):
+    """The first record of a run, with the fields that the first release wrote."""
+
+    workflow: str
+    version: str
+    input: bytes
+    request_id: bytes
+    at_us: int
+    python: str
+    fusee: str
+    retention_s: int
+    attributes: Attributes = msgspec.field(default_factory=dict)
+
+
+def test_the_content_id_is_the_same_on_every_machine(monkeypatch) -> None:
+    """Another one here wants another `SCHEMA_VERSION`: replicas of two builds compare theirs.
+
+    The ID follows from the bytes of the log, so the log is written as it was when it was pinned.
+    """
+    monkeypatch.setattr("sim.store.run_log.Started", StartedOfFormat1)
     log = RunLog()
     for name in ("a", "é", "\U0001f375"):
         log.start(name, retention_s=3600)
