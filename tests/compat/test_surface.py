@@ -11,6 +11,12 @@ def test_everything_that_was_released_is_still_offered():
     assert breaks(recorded_facts(), current_facts()) == []
 
 
+def test_each_addition_is_recorded_so_that_it_stays():
+    unrecorded = sorted(current_facts() - recorded_facts())
+
+    assert unrecorded == [], "run `python -m tests.compat.surface`"
+
+
 @pytest.mark.parametrize(
     ("changed", "broken"),
     [
