@@ -89,8 +89,7 @@ def start(
     try:
         answered = target.change(SendCall(request), CallAnswered, no_owner, advice)
     except CommandFailed as failure:
-        failure.message = _with_flags(failure.message)
-        raise
+        raise CommandFailed(ExitCode(failure.exit_code), _with_flags(failure.message)) from failure
     began = answered.answer
     assert isinstance(began, Began), began
     if output == JSON:
