@@ -25,17 +25,22 @@ def descriptors_open() -> int:
     return len(os.listdir("/dev/fd"))
 
 
-@pytest.mark.parametrize(("level", "seeds"), [(full, range(8)), (cluster, range(1, 3))])
-def test_seeds_are_clean_and_die_and_fail_below_sqlite(level, seeds):
+@pytest.mark.parametrize("level", [full, cluster], ids=["full", "cluster"])
+def test_seeds_are_clean_and_die_and_fail_below_sqlite(level):
+    """Which seed meets which fault changes with the engine, so seeds run until all were met."""
     options = level.Options(workload="files")
     descriptors = descriptors_open()
+    unmet = {"death:file-sync", "failed:read", "failed:sync", "store:does-not-open"}
 
-    outcomes = [level.run_seed(seed, options) for seed in seeds]
+    for seed in range(60):
+        outcome = level.run_seed(seed, options)
+        assert outcome.is_clean, outcome.violations
+        unmet -= set(outcome.marks)
+        if not unmet:
+            break
 
-    assert [outcome.violations for outcome in outcomes if not outcome.is_clean] == []
-    reached = {mark for outcome in outcomes for mark in outcome.marks}
-    assert reached >= {"death:file-sync", "failed:read", "failed:sync", "store:does-not-open"}
-    assert level.run_seed(seeds[0], options) == outcomes[0]
+    assert not unmet
+    assert level.run_seed(seed, options) == outcome
     assert descriptors_open() <= descriptors
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.limits import STORE_BEHIND_S_MAX
+from fusee.embed.housekeeping import DELAY_S
 from sim.cluster.process import ReplicaProcess
 from sim.scenarios.cluster_play import ClusterPlay
 
@@ -23,6 +24,7 @@ async def hang(play: ClusterPlay, *replicas: ReplicaProcess) -> None:
     await run(play, replicas[0], "first")
     await play.sleep(STORE_BEHIND_S_MAX + 1)
     await run(play, replicas[0], "second")
+    await play.sleep(2 * DELAY_S)
 
 
 def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
