@@ -32,8 +32,6 @@ PATIENCE_S = 5.0
 """How long a connection may take to ask, and then to take its answer."""
 CLOSE_S = 2.0
 
-_listeners: set[socket.socket] = set()
-
 
 class HealthServer:
     """Answers until it is closed. `look` is called on its thread only."""
@@ -57,7 +55,8 @@ class HealthServer:
             self._loop.close()
             text = f"health cannot be told at {join_address(host, port)}: {error.strerror}"
             raise OSError(error.errno, text) from None
-        _listeners.add(listener)
+        # By descriptor, because uvloop detaches the socket object that it is given.
+        fork.keep_from_children(listener.fileno())
         self._thread = Thread(target=self._run, args=(listener,), name="fusee-health", daemon=True)
         self._thread.start()
 
@@ -75,7 +74,6 @@ class HealthServer:
                 runner.run(self._serve(listener))
         finally:
             listener.close()
-            _listeners.discard(listener)
 
     async def _serve(self, listener: socket.socket) -> None:
         self._look_on()
@@ -139,13 +137,3 @@ class HealthServer:
         vitals = replace(self._look(), refused=dict(self._refused))
         page = page_of(request.name, request.query, vitals)
         return write_answer(page, is_head=request.is_head)
-
-
-def _close_in_child() -> None:
-    """A forked child would keep the port when its parent is gone."""
-    for listener in _listeners:
-        listener.close()
-    _listeners.clear()
-
-
-fork.call_in_child(_close_in_child)
