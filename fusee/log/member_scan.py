@@ -242,16 +242,24 @@ class MemberScan:
 
     def _expected_op(self, envelope: Envelope) -> int:
         """Return the op that is missing where a frame of a bracket is the next whole one."""
+        bracket_op = self._bracket_head_op(envelope)
+        if bracket_op is not None:
+            return bracket_op + 1
+        return envelope.op + (envelope.kind != FrameKind.BATCH)
+
+    def _bracket_head_op(self, envelope: Envelope) -> int | None:
+        """Return the head of the open bracket, if this frame is of it or of its log."""
         bracket = self.content.bracket
         if bracket is not None and bracket.log_gen == (envelope.log_gen - 1 | 1):
-            return bracket.stretch.head.op + 1
-        return envelope.op + (envelope.kind != FrameKind.BATCH)
+            return bracket.stretch.head.op
+        return None
 
     def _jump(self, place: Place, envelope: Envelope) -> None:
         """Go on at a later frame, whoever came before it."""
         chain = self._chain
         if envelope.kind == FrameKind.BATCH and envelope.log_gen % 2 == 0:
-            settled_op = max(self.content.log.head.op, self.superblock.checkpoint.op)
+            head_op = self._bracket_head_op(envelope) or self.content.log.head.op
+            settled_op = max(head_op, self.superblock.checkpoint.op)
             is_older = envelope.accept_view < self.superblock.log_view
             if is_older and not begins_write(envelope) and envelope.op > settled_op + 2:
                 # It may be left of a write that was cut off, and a later view began without it.

@@ -210,3 +210,20 @@ def test_a_copy_without_its_seal_does_not_end_the_log_before_what_is_lost(is_sea
         doubt = life.opened.superblock.unknown
         assert doubt is not None
         assert (doubt.op, doubt.last_op) == (4, 5)
+
+
+def test_one_lost_frame_behind_a_bracket_needs_no_rebuild():
+    log = MemberLog(member_device(), sizes=ROOMY)
+    log.write(1)
+    base = log.log.head
+    log.promise(1, 0)
+    log.promise(1, 1, log.install(1, base, undecided(base, 3, 1)))
+    first, _ = log.write_undecided(2)
+    log.write_undecided(1)
+    log.promise(2, 2, log.log.head)
+    garble(log.device, next(at for at in frames(log.device) if at.op == first.op), ENVELOPE)
+
+    opened = log.again()
+
+    assert not opened.opened.rebuilt_for
+    assert opened.log.head == log.log.head
