@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from fusee.log.frame import FrameKind
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, Rewrite, Write
@@ -212,16 +213,20 @@ def test_a_copy_without_its_seal_does_not_end_the_log_before_what_is_lost(is_sea
         assert (doubt.op, doubt.last_op) == (4, 5)
 
 
-def test_one_lost_frame_behind_a_bracket_needs_no_rebuild():
+def test_one_lost_frame_behind_a_damaged_bracket_needs_no_rebuild():
     log = MemberLog(member_device(), sizes=ROOMY)
     log.write(1)
     base = log.log.head
     log.promise(1, 0)
     log.promise(1, 1, log.install(1, base, undecided(base, 3, 1)))
-    first, _ = log.write_undecided(2)
-    log.write_undecided(1)
-    log.promise(2, 2, log.log.head)
-    garble(log.device, next(at for at in frames(log.device) if at.op == first.op), ENVELOPE)
+    first, second = undecided(log.log.head, 2, 1)
+    log.do(Write((first, second), 0, first.op - 1))
+    (last,) = log.write_undecided(1)
+    log.promise(2, 1)
+    log.promise(2, 2, log.install(2, id_of(last), undecided(id_of(last), 1, 2)))
+    batches = {at.op: at for at in frames(log.device) if at.kind == FrameKind.BATCH}
+    garble(log.device, batches[base.op + 1], BODY)  # This keeps the bracket open for the scan.
+    garble(log.device, batches[first.op], ENVELOPE)
 
     opened = log.again()
 
