@@ -30,6 +30,7 @@ from fusee import Context, Engine, workflow
 from fusee.base.clock import Clock
 from fusee.embed.assembly import Assembly, Wake, assemble_on
 from fusee.embed.programs import Registry
+from fusee.embed.services import RunStoreService
 from fusee.engine.index import NothingStored
 from fusee.io.calibration import calibrate
 from fusee.io.directory import Directory
@@ -125,8 +126,9 @@ class CountingDevice(FileDevice):
 def remove_store(engine: Engine) -> None:
     """Make a new engine keep all runs in memory, so that its log is never trimmed."""
     life = engine.life
-    assert life.filing is not None
-    life.filing.close()
+    service = next(one for one in life.services if isinstance(one, RunStoreService))
+    service.close()
+    life.services.remove(service)
     life.filing = None
     life.core.table.begin_anew(NothingStored())
 
