@@ -9,7 +9,13 @@ from typing import Any
 
 import fusee
 from fusee import Context, Engine, Query, Retry, Signal
-from fusee.base.errors import AlreadyFinished, AlreadyRunning, WorkflowFailed, WorkflowFinished
+from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
+    StorageFull,
+    WorkflowFailed,
+    WorkflowFinished,
+)
 from fusee.sdk.workflow import Workflow
 from tests.support.ledger import ExternalService, Ledger
 
@@ -159,8 +165,23 @@ class _Client:
 
 
 async def _all(*coroutines: Coroutine[Any, Any, None]) -> None:
-    """Run all to their ends, then raise the first error: a stop must be heard by everyone."""
-    outcomes = await asyncio.gather(*coroutines, return_exceptions=True)
-    for outcome in outcomes:
+    """Run all to their ends, then raise the first error: a stop must be heard by everyone.
+
+    `StorageFull` cancels the others. It does not stop the engine, so they could wait for ever for
+    the run that was refused.
+    """
+    tasks = [asyncio.ensure_future(coroutine) for coroutine in coroutines]
+    refusals: list[StorageFull] = []
+
+    def give_up_if_refused(ended: asyncio.Future[None]) -> None:
+        if not ended.cancelled() and isinstance(error := ended.exception(), StorageFull):
+            refusals.append(error)
+            for task in tasks:
+                task.cancel()
+
+    for task in tasks:
+        task.add_done_callback(give_up_if_refused)
+    outcomes = await asyncio.gather(*tasks, return_exceptions=True)
+    for outcome in (*refusals, *outcomes):
         if isinstance(outcome, BaseException):
             raise outcome
