@@ -8,12 +8,19 @@ import signal
 from collections.abc import Iterator
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, given, settings, strategies
 
 from tests.support.startup import sitecustomize
 
-settings.register_profile("here", deadline=None)
-"""No deadline: on a shared machine a test that is slow once is no failure."""
+# Hypothesis changes its defaults when the variable CI is set. This profile makes a local run draw
+# the same examples as CI, and keeps the machine's speed out of every verdict.
+settings.register_profile(
+    "here",
+    derandomize=True,
+    database=None,
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+)
 settings.load_profile("here")
 
 
@@ -57,7 +64,17 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
+    initialize_hypothesis()
     freeze_live_objects()
+
+
+@given(strategies.none())
+def initialize_hypothesis(_: None) -> None:
+    """Make Hypothesis create its global random generator before any object is frozen.
+
+    It checks the new generator with `gc.get_referrers`, which does not see frozen objects, and
+    would warn in the first property test of each process that nothing refers to the generator.
+    """
 
 
 @pytest.fixture(autouse=True, scope="module")
