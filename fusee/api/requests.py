@@ -71,6 +71,11 @@ class Request(Words, Generic[R], frozen=True):
 class Caller(Protocol):
     """Carries requests to an engine."""
 
+    @property
+    def format_level(self) -> int:
+        """A level that the group has committed: payloads of requests may use it (K-4)."""
+        ...
+
     def call(self, request: Request[R]) -> Awaitable[R]:
         """Carry out a request; return its result once everything that it reports is durable."""
         ...

@@ -8,12 +8,22 @@ To add a level, add a member to `FormatLevel`, and guard each use of the additio
 
     if log.format_level < FormatLevel.FORWARDED_OUTCOMES:
         _log.warning(level_needed("forwarding a step's outcome", FormatLevel.FORWARDED_OUTCOMES))
+
+A run keeps the level at which it was started (`Started.format_level`), so its code behaves the same
+live and on replay. Codecs are shared by all engines of a process, so they ask `write_level()`.
 """
 
 from __future__ import annotations
 
+import threading
 from enum import IntEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final, ParamSpec, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class FormatLevel(IntEnum):
@@ -27,10 +37,44 @@ class FormatLevel(IntEnum):
     """A primary tells a member that connects how far it has ordered, which ends doubts (H-12)."""
     START_CONTEXT = 2
     """A start carries its workflow's retention, and its caller's trace context."""
+    INPUT_DELTAS = 3
+    """A step's input may be recorded as a difference from an earlier input of its run."""
+    EXACT_PAYLOADS = 3
+    """Payloads have encodings for state that earlier levels lose, and for more types."""
+    EXACT_FAILURES = 3
+    """Failures keep the types of their attributes, or a snapshot of them."""
+    RUN_SEMANTICS = 3
+    """Workflow code gets corrected behaviour that would change the replay of an older run."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
 NEWEST_LEVEL: Final[int] = max(FormatLevel).value
+
+
+class _Writer(threading.local):
+    level = NEWEST_LEVEL
+
+
+_writer = _Writer()
+
+
+def write_level() -> int:
+    """Return the highest level whose encodings the calling code may write.
+
+    In workflow code, and while the outcome of a step is encoded, this is the level of the run. For
+    a client's start, signal or query it is the level that the group has committed. Everywhere else
+    it is `NEWEST_LEVEL`. Decoders never ask: they read every level.
+    """
+    return _writer.level
+
+
+def call_at_level(level: int, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    """Call a synchronous function, during which `write_level()` returns `level`."""
+    before, _writer.level = _writer.level, level
+    try:
+        return function(*args, **kwargs)
+    finally:
+        _writer.level = before
 
 
 def level_needed(feature: str, level: int) -> str:

@@ -88,6 +88,11 @@ class Client:
             requests.Outcomes: self._accept_outcomes,
         }
 
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self.core.log.format_level
+
     def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         """Carry out a request on this engine; see `api.requests.Caller`."""
         return self._handlers[type(request)](request)
@@ -222,6 +227,7 @@ class Client:
             request.retention_s,
             request.attributes,
             trace_context,
+            self.core.log.format_level,
         )
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))

@@ -23,6 +23,7 @@ from fusee.base.errors import (
     OutcomeUnknown,
     UnknownWorkflow,
 )
+from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.names import check_id
 from fusee.embed.arguments import resolve_config
 from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble_memory
@@ -295,6 +296,9 @@ class Engine(EngineCalls):
         check_id(workflow_id, what="workflow ID")
         payload = definition.signature.check(args, kwargs)
         life = self.life if self._founding is None else await self._founding.opened()
+        level = life.core.log.format_level  # Not known before the group exists.
+        if level < NEWEST_LEVEL:
+            payload = call_at_level(level, definition.signature.check, args, kwargs)
         request_id = self._options.request_id or self._surroundings.entropy(16).hex()
         policy = self._options.policy
         request = Start(

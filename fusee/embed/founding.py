@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from fusee.api.requests import Request, Result, Runs
 from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.embed.carrier import CALL_S
 from fusee.embed.ends import within
 from fusee.sdk.logs import logger
@@ -114,6 +115,11 @@ class Founding:
             self._life.fail(error)
 
     # ------------------------------------------------------------ calls of handles
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._life.client.format_level if self.is_over else INITIAL_LEVEL
 
     async def call(self, request: Request[R]) -> R:
         """Carry out a request once the engine is open. That wait counts towards its timeout."""

@@ -115,6 +115,11 @@ class GroupClient:
 
     # ------------------------------------------------------------ calls
 
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._here.core.log.format_level
+
     def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """Carry out a request on the primary; see `api.requests.Caller`."""
         route = self._routes.get(type(request), self._carrier.carry)

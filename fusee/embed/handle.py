@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.api.requests import Caller, Query, Result, Show, Signal
 from fusee.base.durations import seconds
+from fusee.base.format_levels import call_at_level
 from fusee.embed.ends import outcome_of
 from fusee.sdk.messages import Asking, Sending, query_of, signal_of
 
@@ -79,7 +80,7 @@ class Run(Generic[R]):
         `Backlogged`, and `EncodeError` for a value of another type.
         """
         typed = signal_of(signal)
-        payload = typed.encode(value)
+        payload = call_at_level(self._client.format_level, typed.encode, value)
         await self._client.call(Signal(self.id, self.ordinal, typed.name, payload, signal_id))
 
     @overload
@@ -95,7 +96,8 @@ class Run(Generic[R]):
         `RunNotFound`.
         """
         typed = query_of(query)
-        payload = b"" if value is None else typed.encode(value)
+        level = self._client.format_level
+        payload = b"" if value is None else call_at_level(level, typed.encode, value)
         answer = await self._client.call(Query(self.id, self.ordinal, typed.name, payload))
         return typed.decode(answer)
 

@@ -12,6 +12,7 @@ from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, RefusalKind, Refused, decode_request
 from fusee.api.requests import Request, Start
 from fusee.base.errors import UnknownWorkflow
+from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id
 from fusee.sdk.logs import logger
 from fusee.wire.frame import BadFrame
@@ -48,6 +49,11 @@ class OwnerTarget:
             held_runs=sum(run.held is not None for run in open_runs),
         )
 
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._life.client.format_level
+
     async def call(self, request: Request[R]) -> R:
         """Carry out a request, on the primary if this engine is a backup."""
         if isinstance(request, Start):
@@ -77,7 +83,7 @@ class OwnerTarget:
         return replace(
             request,
             version=workflow.version,
-            input=workflow.signature.check_json(request.input),
+            input=call_at_level(self.format_level, workflow.signature.check_json, request.input),
             retention_s=workflow.retention_s,
             is_acknowledged=True,
         )

@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import UnknownWorkflow
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
 from fusee.engine.listing import NO_CODE
 from fusee.engine.messages import stage
 from fusee.engine.run import Held
 from fusee.record.kinds import Started
-from fusee.sdk.activation import Activation
+from fusee.sdk.activation import Activation, LegacyActivation
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -116,6 +117,8 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
+        if facts.format_level < NEWEST_LEVEL:
+            return LegacyActivation(workflow, machine, run, self)
         return Activation(workflow, machine, run, self)
 
     def now_us(self) -> int:
@@ -152,4 +155,5 @@ class Loader:
             code.retention_s,
             search.attributes,
             started.trace_context,
+            self._core_of().log.format_level,
         )

@@ -27,7 +27,7 @@ from fusee.base.errors import (
     PayloadMismatch,
     UnknownWorkflow,
 )
-from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
     ANSWER_PART_BYTES_MAX,
@@ -139,7 +139,8 @@ class Serving:
                 return  # The origin has given up at the same time.
             # An error that has stopped the engine is no answer.
             stopped = self._here.core.closing
-            answered = Elsewhere(may_have_begun=True) if stopped else _refusal(error)
+            level = self._here.format_level
+            answered = Elsewhere(may_have_begun=True) if stopped else _refusal(error, level)
         await self._answer(slot, call.number, answered)
 
     async def _answer(self, slot: int, number: int, answered: Answered) -> None:
@@ -149,7 +150,7 @@ class Serving:
                 f"the answer has {len(data):,} bytes, more than travels between replicas: ask for"
                 f" less, or ask on the primary, replica {self._replica}"
             )
-            data = encode(Answer(number, _refusal(error)))
+            data = encode(Answer(number, _refusal(error, self._here.format_level)))
         if len(data) <= ANSWER_PART_BYTES_MAX:
             await self._send(slot, data)
         else:
@@ -234,10 +235,10 @@ class Serving:
             raise PayloadMismatch(text) from None
 
 
-def _refusal(error: Exception) -> Refused:
+def _refusal(error: Exception, format_level: int) -> Refused:
     """Return an error as it travels. The run that it tells of travels as its ordinal."""
     ordinal = 0
     if isinstance(error, AlreadyRunning | AlreadyFinished):
         run: Any = error.run
         ordinal, error.run = run.ordinal, None
-    return Refused(encode_failure(error.with_traceback(None)), ordinal)
+    return Refused(call_at_level(format_level, encode_failure, error.with_traceback(None)), ordinal)

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from fusee.base.errors import StepCancelled
+from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.program import Arrival
 from fusee.record.failure import encode_failure
@@ -110,7 +111,7 @@ def cancel(core: Core, run: Run, op: PendingOp) -> None:
     if has_arrived(run, op.position):
         return
     # Behind its gate, or between two attempts: its function never runs again.
-    run.inbox.append(_cancelled(op))
+    run.inbox.append(_cancelled(run, op))
     core.queue(run)
 
 
@@ -127,9 +128,10 @@ def forget_arrived(core: Core, run: Run, position: int) -> None:
             return
 
 
-def _cancelled(op: PendingOp) -> Arrival:
+def _cancelled(run: Run, op: PendingOp) -> Arrival:
     error = StepCancelled(f"step '{op.name}' was cancelled before it ran to its end")
-    return Arrival(op.position, Outcome.FAILURE, encode_failure(error))
+    payload = call_at_level(run.facts().format_level, encode_failure, error)
+    return Arrival(op.position, Outcome.FAILURE, payload)
 
 
 def step_done(core: Core, run: Run, token: object, arrival: Arrival) -> None:
@@ -216,7 +218,7 @@ def step_failed(core: Core, run: Run, token: object, failed: AttemptFailed) -> N
     if op is None or core.draining:
         return
     if op.cancel_requested:
-        run.inbox.append(_cancelled(op))
+        run.inbox.append(_cancelled(run, op))
         core.queue(run)
     else:
         core.arm_timer(run, failed.position, failed.due_us)

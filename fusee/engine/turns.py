@@ -105,6 +105,7 @@ def _load(core: Core, run: Run) -> None:
         started.version,
         started.python,
         started.fusee,
+        started.format_level,
     )
     history = None
     signals = Signals()

@@ -27,6 +27,7 @@ from fusee.base.errors import (
     StepTimeout,
 )
 from fusee.base.exceptions import add_note
+from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.engine.commitlog import CommitLog, Pressure
 from fusee.engine.program import Arrival
@@ -417,8 +418,12 @@ class StepRunner:
             self._end_sample(attempt, attempt.timed_since_ns)
         op = attempt.op
         assert op.codec is not None, "a step knows how its result is written"
+        level = op.owner.format_level
         try:
-            payload, value = op.codec.roundtrip(value)
+            if level < NEWEST_LEVEL:
+                payload, value = call_at_level(level, op.codec.roundtrip, value)
+            else:
+                payload, value = op.codec.roundtrip(value)
         except (EncodeError, PayloadTooLarge, MemoryError) as error:
             add_note(
                 error,
@@ -490,9 +495,16 @@ class StepRunner:
         if attempt.cancel_requested and attempt.forward is None:
             self._finish(attempt, error)
             return
-        now_us = self._core.log.now_us()
-        follows = failed_attempt(
-            attempt.op, attempt.attempt, attempt.first_us, error, now_us, self._random
+        op, now_us = attempt.op, self._core.log.now_us()
+        follows = call_at_level(
+            op.owner.format_level,
+            failed_attempt,
+            op,
+            attempt.attempt,
+            attempt.first_us,
+            error,
+            now_us,
+            self._random,
         )
         if isinstance(follows, AttemptFailed):
             try:
@@ -508,4 +520,6 @@ class StepRunner:
 
     def _finish(self, attempt: Attempt, error: BaseException) -> None:
         """The step's outcome is this failure."""
-        self._done(attempt, failure(attempt.op.position, attempt.attempt, error))
+        op = attempt.op
+        arrival = call_at_level(op.owner.format_level, failure, op.position, attempt.attempt, error)
+        self._done(attempt, arrival)

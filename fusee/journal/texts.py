@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import NonDeterminism
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.kinds import OpKind
 from fusee.record.recorded import repr_of
 
@@ -39,6 +40,8 @@ class RunFacts(msgspec.Struct, frozen=True):
     version: str
     python: str = ""
     fusee: str = ""
+    format_level: int = NEWEST_LEVEL
+    """See `Started.format_level`."""
 
 
 class Called(msgspec.Struct, frozen=True):

@@ -20,6 +20,7 @@ from typing import ClassVar
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.record.attributes import Attributes, Changes
 
 
@@ -86,6 +87,8 @@ class Started(Record, frozen=True, tag=1):
     attributes: Attributes = {}
     trace_context: dict[str, str] = {}
     """The caller's OpenTelemetry context, as headers. Empty below format level 2 (K-4)."""
+    format_level: int = INITIAL_LEVEL
+    """The group's level at the start. It decides how the run behaves and what it may write."""
 
 
 class Scheduled(Record, frozen=True, tag=2):

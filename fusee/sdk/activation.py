@@ -14,6 +14,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from fusee.base.errors import CodeError, DecodeError, FuseeError, ReadOnlyViolation
+from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
@@ -103,6 +104,8 @@ class Activation:
         self, workflow: Workflow[Any, Any], machine: Machine, run: Run, services: RunServices
     ) -> None:
         self.machine = machine
+        self.format_level = machine.facts.format_level
+        """The level at which the run was started."""
         machine.locate = call_site
         self.ending: Ending | None = None
         self.loop = WorkflowLoop(self)
@@ -468,3 +471,19 @@ class Activation:
     def _note_cancelled(self, op: AnyOp) -> None:
         self.queries.spoiled |= self.queries.answering
         self.cancelled.append(op)  # pyright: ignore[reportArgumentType]
+
+
+class LegacyActivation(Activation):
+    """The code of a run that was started below the newest format level, and keeps to its own."""
+
+    def begin(self, input_payload: bytes) -> None:
+        """Run the code from its first line until it waits for something."""
+        call_at_level(self.format_level, super().begin, input_payload)
+
+    def deliver(self, arrival: Arrival) -> None:
+        """Hand over one outcome and run the code until it waits again."""
+        call_at_level(self.format_level, super().deliver, arrival)
+
+    def query(self, name: str, payload: bytes) -> bytes:
+        """Answer a query from the code's present state."""
+        return call_at_level(self.format_level, super().query, name, payload)

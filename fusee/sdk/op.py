@@ -34,6 +34,7 @@ class OpOwner(Protocol):
     """The loaded run an operation belongs to."""
 
     loop: WorkflowLoop
+    format_level: int
 
     def op_cancelled(self, op: Op[Any]) -> None:
         """The code has cancelled an operation."""

@@ -32,6 +32,11 @@ class TracingCaller:
             Signal: self._signal,
         }
 
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._inner.format_level
+
     def call(self, request: Request[R]) -> Awaitable[R]:
         """Carry out a request, in a span if it is a start or a signal."""
         return self._handlers.get(type(request), self._inner.call)(request)

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from fusee.api.requests import Request, Result, Signal
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run
 from fusee.embed.options import StartOptions
@@ -113,6 +114,11 @@ class SimClient:
 
     def __init__(self, world: World) -> None:
         self._world = world
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return NEWEST_LEVEL
 
     async def call(self, request: Request[T]) -> T:
         """Carry out a request, again after each death of a process."""
