@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.admin.health_pages import page_of, text_page
+from fusee.admin.health_pages import METHODS, WRONG_METHOD, page_of, text_page
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, MutableMapping
@@ -38,11 +38,11 @@ class HealthApp:
             return
         if scope["type"] != "http":
             raise ValueError(f"engine.health answers HTTP, not {scope['type']!r}")
-        if scope["method"] in ("GET", "HEAD"):
+        if scope["method"] in METHODS:
             name = scope["path"].rpartition("/")[2]
             page = page_of(name, scope["query_string"].decode("latin-1"), self._look())
         else:
-            page = text_page(405, "only GET and HEAD")
+            page = text_page(405, WRONG_METHOD)
         await send({"type": "http.response.start", "status": page.code, "headers": page.headers()})
         body = b"" if scope["method"] == "HEAD" else page.body
         await send({"type": "http.response.body", "body": body})

@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 STATUS = "status"
 """The page that says everything and is well as long as somebody can say it."""
 METRICS = "metrics"
+METHODS = ("GET", "HEAD", "OPTIONS")
+"""OPTIONS gets the same answer as GET, because HAProxy's `option httpchk` sends it by default."""
+WRONG_METHOD = "the methods are GET, HEAD and OPTIONS"
 PARAMETERS_MAX = 16
 _TEXT = "text/plain; charset=utf-8"
 _JSON = "application/json"
@@ -38,6 +41,7 @@ class Page(msgspec.Struct, frozen=True):
     def headers(self) -> list[tuple[bytes, bytes]]:
         """Return the headers that go with it, names in lower case."""
         return [
+            (b"allow", ", ".join(METHODS).encode()),
             (b"content-type", self.media_type.encode()),
             (b"content-length", b"%d" % len(self.body)),
             (b"cache-control", b"no-store"),
@@ -93,8 +97,12 @@ def _read(query: str) -> tuple[Asked, list[str]]:
     for name, value in parse_qsl(query, keep_blank_values=True, max_num_fields=PARAMETERS_MAX):
         if name == "exclude":
             exclude.update(filter(None, value.split(",")))
+        elif name == "verbose":
+            pass  # Kubernetes lists its checks only with this parameter. These pages always do.
         elif name not in ("max_lag_ms", "view"):
-            raise ValueError(f"no parameter {name!r}; there are exclude, max_lag_ms and view")
+            raise ValueError(
+                f"no parameter {name!r}; there are exclude, max_lag_ms, verbose and view"
+            )
         elif not (value.isascii() and value.isdigit() and len(value) < 16):
             raise ValueError(f"{name}={value!r}: a whole number")
         else:

@@ -1,4 +1,4 @@
-r"""The little of HTTP that the health port speaks: one GET or HEAD without a body. Pure.
+r"""The little of HTTP that the health port speaks: one request without a body. Pure.
 
 Whatever else comes is refused with its code. Nothing is guessed, so there is no way to make this
 port and a proxy in front of it read the same bytes as different requests.
@@ -11,6 +11,8 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 import msgspec
+
+from fusee.admin.health_pages import METHODS, WRONG_METHOD
 
 if TYPE_CHECKING:
     from fusee.admin.health_pages import Page
@@ -50,8 +52,8 @@ def read_head(head: bytes) -> Request:
         name, value = header[1].lower(), header[2].strip()
         if name == b"transfer-encoding" or (name == b"content-length" and value != b"0"):
             raise BadHead(400, "requests have no body here")
-    if request[1] not in (b"GET", b"HEAD"):
-        raise BadHead(405, "only GET and HEAD")
+    if request[1].decode("ascii") not in METHODS:
+        raise BadHead(405, WRONG_METHOD)
     name, _, query = request[2].decode("ascii").partition("?")
     return Request(request[1] == b"HEAD", name, query)
 

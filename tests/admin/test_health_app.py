@@ -35,11 +35,12 @@ def app() -> HealthApp:
 
 
 @in_loop
-async def test_get_head_and_nothing_else_is_answered(app):
+async def test_get_head_options_and_nothing_else_is_answered(app):
     start, body = await called(app)
     assert (start["status"], body["body"]) == (200, b"[+]loop ok\n[+]engine ok\n")
 
     assert await called(app, method="HEAD") == [start, body | {"body": b""}]
+    assert await called(app, method="OPTIONS") == [start, body]
     assert (await called(app, method="POST"))[0]["status"] == 405
     assert await called(app, type="websocket") == [{"type": "websocket.close"}]
 

@@ -32,6 +32,12 @@ def test_a_check_that_is_excluded_does_not_count_and_an_unknown_one_is_pointed_o
     assert page.body.decode().endswith('[!]there is no check "lga" to exclude\n')
 
 
+@pytest.mark.parametrize("verbose", ["verbose", "verbose=1", "verbose=true"])
+def test_the_verbose_parameter_of_kubernetes_changes_nothing(verbose):
+    assert page_of("readyz", verbose, CLOSING) == page_of("readyz", "", CLOSING)
+    assert page_of("primary", f"{verbose}&exclude=loop&exclude=serving", CLOSING).code == 200
+
+
 @given(st.sampled_from(sorted(PROBES)), st.sampled_from([OPEN, CLOSING, Vitals(stage=Stage.BLANK)]))
 def test_json_says_what_the_text_says(probe, vitals):
     text, data = page_of(probe, "", vitals), page_of(f"{probe}.json", "", vitals)

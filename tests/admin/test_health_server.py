@@ -61,6 +61,30 @@ def test_head_has_the_headers_of_get_and_no_body():
 
 
 @pytest.mark.parametrize(
+    "head",
+    [
+        pytest.param(b"OPTIONS /primary HTTP/1.0", id="option httpchk /primary"),
+        pytest.param(
+            b"OPTIONS /primary HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\nconnection: close",
+            id="http-check send uri /primary ver HTTP/1.1",
+        ),
+        pytest.param(
+            b"GET /readyz?verbose HTTP/1.1\r\nHost: a:7003\r\nUser-Agent: kube-probe/1.31\r\n"
+            b"Accept: */*\r\nConnection: close",
+            id="kubelet",
+        ),
+    ],
+)
+@pytest.mark.parametrize(("stage", "code"), [(Stage.OPEN, b"200"), (Stage.CLOSING, b"503")])
+def test_the_probes_of_haproxy_and_kubernetes_get_the_verdict(head, stage, code):
+    with served(stage) as port:
+        answer = sent(port, head + b"\r\n\r\n")
+
+    assert answer.split(b" ")[1] == code
+    assert b"\r\nallow: GET, HEAD, OPTIONS\r\n" in answer
+
+
+@pytest.mark.parametrize(
     ("data", "first"),
     [
         (b"POST /livez HTTP/1.1\r\n\r\n", b"HTTP/1.1 405 "),

@@ -18,7 +18,7 @@ def test_a_probe_is_read_with_or_without_headers():
 @pytest.mark.parametrize(
     ("head", "code"),
     [
-        (b"OPTIONS / HTTP/1.0", 405),
+        (b"DELETE / HTTP/1.0", 405),
         (b"POST /livez HTTP/1.1\r\nContent-Length: 0", 405),
         (b"GET /livez HTTP/1.1\r\nContent-Length: 3", 400),
         (b"GET /livez HTTP/1.1\r\nContent-Length: 0, 3", 400),
