@@ -26,7 +26,8 @@ class Cluster:
 
     me: this replica. replicas: where each can be reached by the others, "host:port". name: the
     cluster's. certificates: the directory that has `ca.pem`, `<me>.pem` and `<me>.key`, as
-    `fusee cluster certs` makes them. listen: what to bind, default this replica's own address.
+    `fusee cluster certs` makes them, or cert-manager's `ca.crt`, `tls.crt` and `tls.key`.
+    listen: what to bind, default this replica's own address.
     plain: True talks without TLS, for networks that are secured otherwise; on loopback that
     needs no word. cert_file, key_file, ca_file: the three PEM files by name, instead of the
     directory or to override one of its files.

@@ -50,6 +50,8 @@ _SOON_PART = 6
 """So is one in the last part of its life of so many: who renews by himself has done it by then."""
 _OUT_OF_DATE = (9, 10)
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
+_WRONG_PURPOSE = 26
+"""X509_V_ERR_INVALID_PURPOSE."""
 
 
 class Tls:
@@ -197,10 +199,8 @@ def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, dict[str, An
     try:
         certificate = _shake_hands(listening, calling)
     except ssl.SSLCertVerificationError as error:
-        raise TlsRefused(
-            f"{files.certificate}: {error.verify_message}. It must be signed by"
-            f" {files.authority}, be in date, and serve for both servers and clients"
-        ) from None
+        advice = _advice(files, error)
+        raise TlsRefused(f"{files.certificate}: {error.verify_message}. {advice}") from None
     except ssl.SSLError as error:
         raise TlsRefused(f"{files.certificate}: {error.reason or error}") from None
     if not names_of(certificate):
@@ -211,11 +211,32 @@ def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, dict[str, An
     return listening, calling, certificate
 
 
+def _advice(files: TlsFiles, error: ssl.SSLCertVerificationError) -> str:
+    """Return what to do about a certificate that does not pass verification."""
+    if is_out_of_date(error):
+        return (
+            f"The dates of the certificate and of its issuers, including {files.authority}, must"
+            " cover the present: renew it, or correct this machine's clock"
+        )
+    if error.verify_code == _WRONG_PURPOSE:
+        return (
+            "A replica is both a server and a client: issue it with the extended key usages"
+            " serverAuth and clientAuth"
+        )
+    return (
+        f"It must be signed by an authority in {files.authority}. If there are intermediates"
+        " between the two, append them to the certificate's file"
+    )
+
+
 def _context(side: int, files: TlsFiles) -> ssl.SSLContext:
     context = ssl.SSLContext(side)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False  # The hello looks at the names; addresses are nobody's name.
     context.verify_mode = ssl.CERT_REQUIRED
+    # Trust the authority even if it is an intermediate, as Vault and cert-manager may hand out.
+    # Otherwise OpenSSL demands its root, and with the root it trusts every other intermediate too.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if side == ssl.PROTOCOL_TLS_SERVER:
         context.num_tickets = 0  # Who resumes by a ticket shows no certificate (L-7).
     for path in (files.authority, files.certificate, files.key):

@@ -53,7 +53,9 @@ class ClusterConfig:
         types.ADDRESS, "The address to bind, if not this replica's own.", None
     )
     certificates: StrPath | None = _setting(
-        types.PATH, "A directory with ca.pem, <me>.pem and <me>.key.", None
+        types.PATH,
+        "A directory with ca.pem, <me>.pem and <me>.key, or with ca.crt, tls.crt and tls.key.",
+        None,
     )
     cert_file: StrPath | None = _setting(types.PATH, "This replica's certificate (PEM).", None)
     key_file: StrPath | None = _setting(types.PATH, "The certificate's private key (PEM).", None)
@@ -81,18 +83,27 @@ def tls_files_of(
 ) -> tuple[Path, Path, Path] | None:
     """Return a replica's certificate, key and authority; a named file wins over the directory.
 
-    Returns None without TLS. Raises `ConfigError` if only some of the files are known.
+    In the directory, Fusee's file names win over those of a Kubernetes TLS Secret, which
+    cert-manager writes. Returns None without TLS. Raises `ConfigError` if only some of the files
+    are known.
     """
     if certificates is not None:
         place = Path(certificates)
-        cert_file = cert_file or place / f"{me}.pem"
-        key_file = key_file or place / f"{me}.key"
-        ca_file = ca_file or place / "ca.pem"
+        cert_file = cert_file or _find_file(place, f"{me}.pem", "tls.crt")
+        key_file = key_file or _find_file(place, f"{me}.key", "tls.key")
+        ca_file = ca_file or _find_file(place, "ca.pem", "ca.crt")
     if cert_file and key_file and ca_file:
         return Path(cert_file), Path(key_file), Path(ca_file)
     if cert_file or key_file or ca_file:
         raise ConfigError("cert_file, key_file and ca_file belong together: give all three")
     return None
+
+
+def _find_file(directory: Path, *names: str) -> Path:
+    """Return the first of the files that exists, or the first one if none does."""
+    paths = [directory / name for name in names]
+    # Before Python 3.14, `Path.exists` raises for a directory that may not be searched.
+    return next(filter(os.path.exists, paths), paths[0])
 
 
 @dataclass(frozen=True, kw_only=True)

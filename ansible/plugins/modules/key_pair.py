@@ -73,6 +73,7 @@ def check_served(module: AnsibleModule, certificate_file: Path, key_file: Path) 
     """Connect to the replica, which makes it load renewed files, and compare its certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # ca.pem may hold an intermediate.
     context.load_verify_locations(TLS_DIR / "ca.pem")
     context.load_cert_chain(certificate_file, key_file)
     host, _, port = module.params["endpoint"].rpartition(":")
