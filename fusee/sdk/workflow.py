@@ -11,6 +11,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
 from fusee.record.kinds import RETENTION_S
+from fusee.record.main_module import workflow_modules
 from fusee.record.signature import CallSignature
 from fusee.sdk.context import Context
 
@@ -49,6 +50,7 @@ class Workflow(Generic[P, R]):
         self.__doc__ = fn.__doc__
         self.__module__ = fn.__module__
         self.__wrapped__ = fn
+        workflow_modules.add(fn.__module__)
 
     def __call__(self, ctx: Context, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]:
         """Call the function itself; for use inside another workflow."""
