@@ -1,5 +1,10 @@
 """Durations and instants as users write them, as whole microseconds inside.
 
+Text is read in two steps. The compact form, "1h30m", is all that the first release accepted. What
+is not compact may be another spelling: "90 min", "PT1H30M", "1:30:00" or a number of seconds. The
+code of a run that began below format level 3 may have caught the error for such a spelling, so it
+keeps getting that error, live and on replay.
+
 A negative duration is no wait at all, since `deadline - now` is negative when the
 deadline has passed. NaN and infinity are refused: "no limit" is `None`, where a call
 takes it. A naive datetime is refused: it means another instant on another machine.
@@ -13,6 +18,8 @@ from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from functools import lru_cache
 
+from fusee.base.format_levels import FormatLevel, write_level
+
 _UNITS_US = {
     "us": 1,
     "ms": 1_000,
@@ -23,6 +30,43 @@ _UNITS_US = {
     "w": 604_800_000_000,
 }
 _PART = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|m|h|d|w)\s*", re.ASCII)
+_UNIT_NAMES = {
+    name: unit
+    for unit, names in {
+        "us": "us µs μs usec usecs microsecond microseconds",
+        "ms": "ms msec msecs millis millisecond milliseconds",
+        "s": "s sec secs second seconds",
+        "m": "m min mins minute minutes",
+        "h": "h hr hrs hour hours",
+        "d": "d day days",
+        "w": "w wk wks week weeks",
+    }.items()
+    for name in names.split()
+}
+_MONTHS_AND_YEARS = (
+    "mo",
+    "mos",
+    "mon",
+    "mons",
+    "month",
+    "months",
+    "y",
+    "yr",
+    "yrs",
+    "year",
+    "years",
+)
+_NUMBER = r"[0-9]+(?:\.[0-9]+)?|\.[0-9]+"
+_SPELLED_PART = re.compile(rf"({_NUMBER})\s*([^\W\d_]+)(?:,?\s*(?:and\s+)?(?=[0-9]))?")
+_ISO_8601 = re.compile(
+    rf"P(?=.)(?:(?P<years>{_NUMBER})Y)?(?:(?P<months>{_NUMBER})M)?"
+    rf"(?:(?P<w>{_NUMBER})W)?(?:(?P<d>{_NUMBER})D)?"
+    rf"(?:T(?=.)(?:(?P<h>{_NUMBER})H)?(?:(?P<m>{_NUMBER})M)?(?:(?P<s>{_NUMBER})S)?)?",
+    re.IGNORECASE,
+)
+_CLOCK = re.compile(  # As `str(timedelta)` writes it.
+    r"(?:(?P<d>[0-9]+) days?,? )?(?P<h>[0-9]+):(?P<m>[0-5][0-9]):(?P<s>[0-5][0-9](?:\.[0-9]+)?)"
+)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 LATEST_US = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND
@@ -30,6 +74,8 @@ LATEST_US = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND
 EARLIEST_US = (datetime.min.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND
 _TEXT_MAX = 100
 _HOW = 'write it like "500ms", "10m", "1h30m" or "7d", as a timedelta, or as seconds'
+"""Journals hold this text as part of an error that workflow code has caught: do not reword it."""
+_NO_FIXED_LENGTH = 'months and years have no fixed length; write days, such as "30d" or "365d"'
 
 
 def to_us(value: str | timedelta | float) -> int:
@@ -38,7 +84,11 @@ def to_us(value: str | timedelta | float) -> int:
     Raises `ValueError` for what is no duration or ends after the year 9999 from any start.
     """
     if isinstance(value, str):
-        exact: int = _parse(value)
+        exact = _parse_compact(value)
+        if exact is None:
+            if write_level() < FormatLevel.RUN_SEMANTICS:
+                raise _not_a_duration(value)
+            exact = _parse_spelled(value)
     elif isinstance(value, timedelta):
         exact = value // _MICROSECOND
     elif isinstance(value, bool) or not isinstance(value, (int, float)):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -58,7 +108,7 @@ def seconds(value: str | timedelta | float) -> float:
 
 
 @lru_cache(maxsize=256)  # Code says the same few again and again, above all when it is replayed.
-def _parse(text: str) -> int:
+def _parse_compact(text: str) -> int | None:
     rest = text.strip() if len(text) <= _TEXT_MAX else ""
     negative = rest.startswith("-")
     rest = rest.removeprefix("-")
@@ -73,8 +123,66 @@ def _parse(text: str) -> int:
         position = match.end()
         last = size
     if not rest or position != len(rest):
-        raise ValueError(f"{text[:_TEXT_MAX]!r} is not a duration; {_HOW}")
+        return None
     return round(-total if negative else total)
+
+
+def _not_a_duration(text: str, advice: str = _HOW) -> ValueError:
+    return ValueError(f"{text[:_TEXT_MAX]!r} is not a duration; {advice}")
+
+
+@lru_cache(maxsize=256)
+def _parse_spelled(text: str) -> int:
+    rest = text.strip() if len(text) <= _TEXT_MAX else ""
+    sign = -1 if rest.startswith("-") else 1
+    try:
+        amounts = _amounts(rest[1:] if rest.startswith(("-", "+")) else rest)
+    except ValueError as advice:
+        raise _not_a_duration(text, str(advice)) from None
+    return sign * round(sum(Fraction(amount) * _UNITS_US[unit] for unit, amount in amounts.items()))
+
+
+def _amounts(text: str) -> dict[str, str]:
+    """Return the number that a text gives for each unit. Raises `ValueError` with advice."""
+    if re.fullmatch(_NUMBER, text):
+        return {"s": text}
+    if re.search("[0-9],[0-9]", text):
+        raise ValueError(
+            "a comma can mark decimals or thousands; write decimals with a point and thousands"
+            ' without a mark, as in "1.5h" and "1500ms"'
+        )
+    if re.fullmatch("[0-9]+:[0-9]{2}", text):
+        raise ValueError(
+            'it can be hours and minutes, or minutes and seconds; write "1h30m" or "1m30s"'
+        )
+    if match := _ISO_8601.fullmatch(text) or _CLOCK.fullmatch(text):
+        amounts = {unit: amount for unit, amount in match.groupdict().items() if amount}
+        # Some libraries write every part, as in "P0Y0M1DT0H0M0S".
+        if Fraction(amounts.pop("years", 0)) + Fraction(amounts.pop("months", 0)):
+            raise ValueError(_NO_FIXED_LENGTH)
+        return amounts
+    return _amounts_in_words(text)
+
+
+def _amounts_in_words(text: str) -> dict[str, str]:
+    amounts: dict[str, str] = {}
+    position = 0
+    while match := _SPELLED_PART.match(text, position):
+        amount, name = match.groups()
+        if name == "M":
+            raise ValueError(
+                f'"M" can mean minutes or months; write "{amount}m" for minutes, or use days'
+            )
+        if name.lower() in _MONTHS_AND_YEARS:
+            raise ValueError(_NO_FIXED_LENGTH)
+        unit = _UNIT_NAMES.get(name.lower())
+        if unit is None or any(_UNITS_US[earlier] <= _UNITS_US[unit] for earlier in amounts):
+            break
+        amounts[unit] = amount
+        position = match.end()
+    if not amounts or position != len(text):
+        raise ValueError(_HOW)
+    return amounts
 
 
 def instant_us(value: datetime) -> int:

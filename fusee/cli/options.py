@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from fusee.base import durations
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id, check_name
 from fusee.cli.configuration import configured_directory
@@ -22,7 +23,7 @@ SECONDS_MAX = 1_000_000
 output_option = click.option(
     "-o",
     "--output",
-    type=click.Choice(FORMATS),
+    type=click.Choice(FORMATS, case_sensitive=False),
     default=TABLE,
     show_default=True,
     help="How to print the answer.",
@@ -40,7 +41,7 @@ dir_option = click.option(
 
 
 class Seconds(click.FloatRange):
-    """How long something takes or waits."""
+    """How long something takes or waits: a number of seconds, or a duration such as "2 min"."""
 
     def __init__(self, min_s: float, max_s: float = SECONDS_MAX, *, min_open: bool = False) -> None:
         super().__init__(min_s, max_s, min_open=min_open)
@@ -49,7 +50,16 @@ class Seconds(click.FloatRange):
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
         """Return the number. Fails as wrong usage."""
-        seconds: float = super().convert(value, param, ctx)
+        try:
+            number = float(value)
+        except ValueError:
+            try:
+                # A negative duration would count as 0; the range is to refuse it like a number.
+                sign = -1 if value.strip().startswith("-") else 1
+                number = sign * durations.seconds(value.strip().removeprefix("-"))
+            except ValueError as error:
+                self.fail(str(error), param, ctx)
+        seconds: float = super().convert(number, param, ctx)
         if math.isnan(seconds):  # It is neither below nor above a range.
             self.fail(f"{value} is no number of seconds", param, ctx)
         return seconds
@@ -64,7 +74,7 @@ def waiting_option(text: str, default_s: float, max_s: float = SECONDS_MAX) -> C
         default=default_s,
         show_default=True,
         metavar="SECONDS",
-        help=text,
+        help=f"{text} Also takes a duration, such as 2m.",
     )
 
 

@@ -21,6 +21,25 @@ from fusee.base.names import check_id, check_name
         ("7us", 7),
         ("1w", 604_800_000_000),
         ("-10m", 0),
+        ("10 min", 600_000_000),
+        ("10min", 600_000_000),
+        ("10\N{NO-BREAK SPACE}Minutes", 600_000_000),
+        ("1 day", 86_400_000_000),
+        ("2 hours", 7_200_000_000),
+        ("1H", 3_600_000_000),
+        ("1 hour, 30 mins", 5_400_000_000),
+        ("1 hr and 30 sec", 3_630_000_000),
+        ("310 µs", 310),
+        (".5s", 500_000),
+        ("+2 weeks", 1_209_600_000_000),
+        ("-1 day", 0),
+        ("PT10M", 600_000_000),
+        ("P1D", 86_400_000_000),
+        ("p1dt1h0.5s", 90_000_500_000),
+        ("P0Y0M1DT0H0M0S", 86_400_000_000),
+        ("1:30:00", 5_400_000_000),
+        ("10", 10_000_000),
+        (" 0.25 ", 250_000),
         (timedelta(seconds=1.5), 1_500_000),
         (timedelta(-1), 0),
         (3, 3_000_000),
@@ -37,11 +56,29 @@ def test_durations_in_every_form(value, us):
 @pytest.mark.parametrize(
     "value",
     [math.nan, math.inf, -math.inf, 1e300, 10**400, timedelta.max,
-     "9999999d", "", " ", "10", "m", "1m1h",
+     "9999999d", "", " ", "P", "PT", "P1DT", "1h30",
+     "1 min 1 hour", "1 hour and", "nan", "m", "1m1h",
      "1m1m", "ten minutes", "1e3s", "1,5s", "--1s", "١s", "1s" + " " * 200],
 )  # fmt: skip
 def test_what_is_no_duration_is_refused(value):
     with pytest.raises(ValueError, match=r"duration"):
+        to_us(value)
+
+
+@pytest.mark.parametrize(
+    ("value", "ambiguity"),
+    [
+        ("10M", "minutes or months"),
+        ("1y", "no fixed length"),
+        ("1 month", "no fixed length"),
+        ("P1M", "no fixed length"),
+        ("1,5h", "decimals or thousands"),
+        ("1,500", "decimals or thousands"),
+        ("10:30", "hours and minutes, or minutes and seconds"),
+    ],
+)
+def test_an_ambiguous_duration_is_refused_with_the_ambiguity(value, ambiguity):
+    with pytest.raises(ValueError, match=ambiguity):
         to_us(value)
 
 
@@ -55,10 +92,11 @@ def test_what_cannot_be_a_duration_is_a_type_error(value):
 @given(st.timedeltas(timedelta(0), timedelta(days=365 * 7000)))
 def test_timedeltas_are_exact(value):
     assert timedelta(microseconds=to_us(value)) == value
+    assert to_us(str(value)) == to_us(value)
 
 
 @settings(deadline=None)
-@given(st.text(st.sampled_from("0123456789.-+smhduw e"), max_size=12))
+@given(st.text(st.sampled_from("0123456789.-+smhduw e,:PTMD"), max_size=12))
 def test_any_text_is_a_duration_or_a_value_error(text):
     try:
         assert to_us(text) >= 0
