@@ -2,24 +2,41 @@
 
 from __future__ import annotations
 
+import re
+
 PORT = 7001
 """Where a replica listens unless its address says otherwise."""
 HEALTH_PORT = 7003
 """The same for questions about its health."""
+_URL = re.compile(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
+
+
+def plain_address(text: str) -> str:
+    """Return an address without its scheme and the spaces around it, as every release reads it."""
+    url = _URL.fullmatch(text.strip())
+    return url[1] if url else text.strip()
 
 
 def split_address(text: str, default_port: int = PORT) -> tuple[str, int]:
-    """Return host and port of `HOST`, `HOST:PORT` or `[IPV6]:PORT`. Raises ValueError."""
-    if text.isascii() and text.isdigit():
+    """Return host and port of `HOST`, `HOST:PORT` or `[IPV6]:PORT`. Raises ValueError.
+
+    The address may have spaces around it, and `fusee://` or `tcp://` in front.
+    """
+    address = plain_address(text)
+    if "/" in address or "@" in address:
+        raise ValueError(f"{text!r} is no address; write HOST:PORT or fusee://HOST:PORT")
+    if address.isascii() and address.isdigit():
         # A resolver would take the number for an IPv4 address: 7003 is 0.0.27.91.
-        raise ValueError(f"{text!r} is a port without a host; write HOST:{text}")
-    host, colon, port = text.rpartition(":")
-    if not colon or text.endswith("]") or (":" in host and not host.startswith("[")):
+        raise ValueError(f"{text!r} is a port without a host; write HOST:{address}")
+    if "," in address:
+        raise ValueError(f"{text!r} is a list, and only one address is taken here; write HOST:PORT")
+    host, colon, port = address.rpartition(":")
+    if not colon or address.endswith("]") or (":" in host and not host.startswith("[")):
         # No port: a name, or an IPv6 address without brackets.
-        host, port = text, str(default_port)
+        host, port = address, str(default_port)
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
-    if not host or not host.isprintable() or " " in host or "/" in host:
+    if not host or not host.isprintable() or " " in host:
         raise ValueError(f"{text!r} is no address; write HOST:PORT")
     if not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
         raise ValueError(f"{text!r}: the port is a number from 1 to 65535")

@@ -216,9 +216,9 @@ def _seed_options(command: F) -> F:
 def parse_addresses(
     context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
 ) -> tuple[str, ...]:
-    """Return addresses that were repeated, or separated by commas, each once."""
+    """Return addresses that were repeated, or separated by commas or spaces, each once."""
     seeds: list[str] = []
-    for text in (part for value in values for part in map(str.strip, value.split(",")) if part):
+    for text in " ".join(values).replace(",", " ").split():
         try:
             seeds.append(join_address(*split_address(text)))
         except ValueError as error:
@@ -234,8 +234,8 @@ _seed = click.option(
     envvar="FUSEE_SEED",
     show_envvar=True,
     callback=parse_addresses,
-    help="A replica to ask, HOST[:7001]; it names the others. Repeat it, or separate by commas."
-    " [default: the members that --dir or the configuration knows]",
+    help="A replica to ask, [fusee://]HOST[:7001]; it names the others. Repeat the option, or"
+    " separate addresses by commas. [default: the members that --dir or the configuration knows]",
 )
 
 

@@ -8,7 +8,7 @@ from datetime import timedelta
 from ipaddress import ip_address
 from pathlib import Path
 
-from fusee.base.addresses import join_address, split_address
+from fusee.base.addresses import join_address, plain_address, split_address
 from fusee.base.durations import to_us
 from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
 from fusee.base.names import LABEL
@@ -74,7 +74,7 @@ class Cluster:
             raise ValueError("two replicas have one address")
         self.me = me
         self.name = name
-        self.replicas = dict(replicas)
+        self.replicas = {replica: plain_address(text) for replica, text in replicas.items()}
         self.listen = None if listen is None else split_address(listen)
         self.certificates = None if certificates is None else Path(certificates)
         files = tls_files_of(me, certificates, cert_file, key_file, ca_file)
