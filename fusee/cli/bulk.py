@@ -15,6 +15,7 @@ import click
 import msgspec
 
 from fusee.admin.messages import AskCount, Counted, RefusalKind
+from fusee.base.durations import seconds
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.finding import Listing, is_there, parsed
 from fusee.cli.options import SECONDS_MAX
@@ -27,8 +28,7 @@ if TYPE_CHECKING:
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
-_RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?)/(s|m|h)", re.ASCII)
-_SECONDS = {"s": 1, "m": 60, "h": 3600}
+_RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:(?:/|per )\s*([A-Za-z]+)\s*)?")
 _REFUSALS = (ExitCode.REFUSED, ExitCode.NOT_FOUND)
 _CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
 
@@ -52,7 +52,10 @@ def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
     match = _RATE.fullmatch(value)
     if match is None or not float(match[1]):
         raise click.BadParameter(f"{value!r}: write it like 40/s or 10/m", ctx, param)
-    pause_s = _SECONDS[match[2]] / float(match[1])
+    try:
+        pause_s = seconds(f"1{match[2] or 's'}") / float(match[1])
+    except ValueError:
+        raise click.BadParameter(f"{value!r}: write it like 40/s or 10/m", ctx, param) from None
     if pause_s > SECONDS_MAX:
         text = f"{value!r} is less than one run in {SECONDS_MAX:,} seconds"
         raise click.BadParameter(text, ctx, param)
@@ -66,7 +69,7 @@ def bulk_options(which: str) -> Callable[[F], F]:
             "--query",
             metavar="QUERY",
             callback=_query,
-            help=f"All {which} runs that match, and no ID.",
+            help=f"All {which} runs that match, and no ID. A time without an offset is in UTC.",
         ),
         click.option(
             "--rate",
@@ -134,7 +137,8 @@ def _chosen(
     keys: dict[str, int] = {}  # The last run that has one may go: that is no mistake in the query.
     for row in Listing(target, text_of(search)).rows(None):
         runs.append((row.id, row.ordinal))
-        keys |= {name: int(value.kind) for name, value in row.attributes.items() if name in query}
+        named = (name for name in row.attributes if name.lower() in query.lower())
+        keys |= {name: int(row.attributes[name].kind) for name in named}
     if follows_chains:
         runs = newest_of_each(runs)
     return runs, lambda run: is_there(target, *run, search.where, keys, or_later=follows_chains)

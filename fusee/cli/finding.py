@@ -53,7 +53,8 @@ query_option = click.option(
     "--query",
     metavar="QUERY",
     default="",
-    help="Only runs that match, as \"Customer = 'anna' AND started > now - 2h\".",
+    help="Only runs that match, as \"Customer = 'anna' AND started > now - 2h\". A date or time"
+    " without an offset, such as '2026-06-02 14:00', is in UTC.",
 )
 
 
@@ -116,7 +117,9 @@ def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
 
 @click.command("list")
 @query_option
-@click.option("--status", type=click.Choice(STATUSES), help="Only runs of this status.")
+@click.option(
+    "--status", type=click.Choice(STATUSES, case_sensitive=False), help="Only runs of this status."
+)
 @click.option("--workflow", type=TEXT, metavar="NAME[@VERSION]", help="Only runs of this workflow.")
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the first N.")
 @click.option(

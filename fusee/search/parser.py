@@ -6,10 +6,10 @@ about runs with an attribute "Order".
 
 from __future__ import annotations
 
-from datetime import datetime
+import re
 from typing import TYPE_CHECKING, cast, get_args
 
-from fusee.base.durations import instant_us, to_us
+from fusee.base.durations import to_us
 from fusee.base.limits import QUERY_CONDITIONS_MAX, QUERY_DEPTH_MAX
 from fusee.search.expressions import (
     All,
@@ -29,6 +29,8 @@ from fusee.search.expressions import (
     Search,
     StartsWith,
 )
+from fusee.search.instants import parse_instant
+from fusee.search.resolve import FIELDS
 from fusee.search.words import Word, WordKind, bad, cut
 
 if TYPE_CHECKING:
@@ -36,7 +38,9 @@ if TYPE_CHECKING:
     from fusee.search.expressions import Value
 
 _COMPARISONS = get_args(Comparison)
-_TESTS = "=, !=, <, <=, >, >=, IN, BETWEEN, STARTS WITH, CONTAINS, IS NULL or IS NOT NULL"
+_TESTS = "=, !=, <, <=, >, >=, IN, NOT IN, BETWEEN, STARTS WITH, CONTAINS, IS NULL or IS NOT NULL"
+_COMMA_IN_NUMBER = re.compile(",[0-9]")
+_AFTER_A_VALUE = ("AND", "OR", "ORDER", "GROUP")
 
 
 def parse(query: str) -> Search:
@@ -130,22 +134,39 @@ class _Parser:
             if not self._took_symbol(")"):
                 raise self._expected("AND, OR or ')'")
             return inner
+        self._count_condition()
+        return self._test(self._field())
+
+    def _count_condition(self) -> None:
         self._conditions += 1
         if self._conditions > QUERY_CONDITIONS_MAX:
             text = f"the query has more than {QUERY_CONDITIONS_MAX} conditions"
             raise bad(self._query, self._word.at, text)
-        return self._test(self._field())
 
     def _field(self) -> Field:
         if self._word.kind is not WordKind.NAME:
             raise self._expected("the name of a field")
         word = self._take()
-        return Field(word.text, word.at)
+        # No attribute has the name of a built-in field, in any case: `SearchKey` refuses that.
+        lower = word.text.lower()
+        return Field(lower if lower in FIELDS else word.text, word.at)
 
     def _test(self, field: Field) -> Condition:
         if self._word.kind is WordKind.SYMBOL and self._word.text in _COMPARISONS:
             how = cast("Comparison", self._take().text)
             return Compare(field, how, self._value())
+        if self._took("IS", "NULL"):
+            return IsNull(field)
+        if self._took("IS", "NOT", "NULL"):
+            return Not(IsNull(field))
+        if self._took("NOT"):
+            # Like `!=`, and as in SQL, it matches no run that lacks the value.
+            self._count_condition()
+            test = self._keyword_test(field, "IN, BETWEEN, STARTS WITH or CONTAINS")
+            return All((Not(IsNull(field)), Not(test)))
+        return self._keyword_test(field, _TESTS)
+
+    def _keyword_test(self, field: Field, expected: str) -> Condition:
         if self._took("IN"):
             return Among(field, self._values())
         if self._took("BETWEEN"):
@@ -153,15 +174,11 @@ class _Parser:
             if not self._took("AND"):
                 raise self._expected("AND and the upper end")
             return Between(field, low, self._value())
-        if self._took("STARTS", "WITH"):
+        if self._took("STARTS", "WITH") or self._took("STARTS_WITH"):
             return StartsWith(field, self._text())
         if self._took("CONTAINS"):
             return Contains(field, self._text())
-        if self._took("IS", "NULL"):
-            return IsNull(field)
-        if self._took("IS", "NOT", "NULL"):
-            return Not(IsNull(field))
-        raise self._expected(_TESTS)
+        raise self._expected(expected)
 
     # ------------------------------------------------------------ values
 
@@ -196,17 +213,39 @@ class _Parser:
         return self._number(self._take(), is_negative)
 
     def _now(self) -> Now:
+        if self._took_symbol("(") and not self._took_symbol(")"):
+            raise self._expected("')'")
         is_past = self._took_symbol("-")
         if not is_past and not self._took_symbol("+"):
             return Now()
-        if self._word.kind is not WordKind.NUMBER:
+        self._took("INTERVAL")
+        if not self._value_continues() and self._word.kind is not WordKind.TEXT:
             raise self._expected("a duration, as in now - 2h")
         word = self._take()
         try:
-            offset_us = to_us(word.text)
+            offset_us = to_us(word.text if word.kind is WordKind.TEXT else self._whole_value(word))
         except ValueError as error:
             raise bad(self._query, word.at, str(error)) from None
         return Now(-offset_us if is_past else offset_us)
+
+    def _value_continues(self) -> bool:
+        word = self._word
+        is_name = word.kind is WordKind.NAME and not any(map(word.says, _AFTER_A_VALUE))
+        return is_name or word.kind is WordKind.NUMBER
+
+    def _whole_value(self, first: Word) -> str:
+        """Take the remaining words of a duration or a datetime, and return its whole text."""
+        last = first
+        while (
+            self._value_continues()
+            or (self._word.kind is WordKind.SYMBOL and self._word.text in "+-")
+            or (
+                last.text.isdigit()
+                and _COMMA_IN_NUMBER.match(self._query, last.at + len(last.text))
+            )
+        ):
+            last = self._take()
+        return self._query[first.at : last.at + len(last.text)]
 
     def _number(self, word: Word, is_negative: bool) -> Value:
         text = word.text
@@ -228,12 +267,9 @@ class _Parser:
         return -number if is_negative else number
 
     def _instant(self, word: Word) -> Instant:
-        try:
-            at = datetime.fromisoformat(word.text)
-        except ValueError:
-            text = f"{word.text!r} is neither a number nor a datetime like 2026-06-02T14:00Z"
-            raise bad(self._query, word.at, text) from None
-        if at.utcoffset() is None:
-            text = f"{word.text!r} has no offset from UTC; write {at.isoformat()}Z or +02:00"
-            raise bad(self._query, word.at, text)
-        return Instant(instant_us(at))
+        text = self._whole_value(word)
+        instant = parse_instant(text)
+        if instant is None:
+            problem = f"{text[:60]!r} is neither a number nor a datetime like 2026-06-02T14:00Z"
+            raise bad(self._query, word.at, problem)
+        return instant

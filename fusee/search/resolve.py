@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Mapping, Sequence
-from datetime import datetime
 from typing import TYPE_CHECKING
 
-from fusee.base.durations import instant_us
+from msgspec.structs import replace
+
 from fusee.record.attributes import AttributeKind
 from fusee.search.expressions import (
     All,
@@ -32,6 +32,7 @@ from fusee.search.expressions import (
     Test,
     Value,
 )
+from fusee.search.instants import parse_instant
 from fusee.search.words import bad
 
 if TYPE_CHECKING:
@@ -83,18 +84,17 @@ def kind_of(value: Value) -> AttributeKind:
 def resolve(
     search: Search, query: str, known: Known, statuses: tuple[str, ...], now_us: int
 ) -> Search:
-    """Return a query in which every moment is an `Instant`.
+    """Return a query in which every moment is an `Instant`, and names are spelled as stored.
 
     Raises `BadQuery` for fields that no run has, and values that do not fit their field.
     """
     resolver = _Resolver(query, known, statuses, now_us)
     where = None if search.where is None else resolver.condition(search.where)
-    if search.order is not None:
-        resolver.check_order(search.order)
+    order = None if search.order is None else resolver.order(search.order)
     if search.group is not None and search.group.name not in GROUPS:
         text = f"runs are counted by {', '.join(GROUPS[:-1])} or {GROUPS[-1]}"
         raise bad(query, search.group.at, text)
-    return Search(where, search.order, search.group)
+    return Search(where, order, search.group)
 
 
 class _Resolver:
@@ -107,12 +107,18 @@ class _Resolver:
     def _bad(self, field: Field, problem: str) -> BadQuery:
         return bad(self._query, field.at, problem)
 
-    def _kinds(self, field: Field) -> frozenset[AttributeKind]:
+    def _find(self, field: Field) -> tuple[Field, frozenset[AttributeKind]]:
+        """Return a field as runs spell it, and its kinds. An exact match wins over another case."""
         if field.name in FIELDS:
-            return frozenset((FIELDS[field.name],))
+            return field, frozenset((FIELDS[field.name],))
         kinds = self._known.get(field.name)
         if kinds:
-            return kinds
+            return field, kinds
+        same = sorted({name for name in self._known if name.lower() == field.name.lower()})
+        if len(same) > 1:
+            raise self._bad(field, f"{field.name!r} can be {' or '.join(same)}; write one of them")
+        if same:
+            return Field(same[0], field.at), self._known[same[0]]
         names = {name.lower(): name for name in (*self._known, *FIELDS)}
         near = difflib.get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
         hint = f"did you mean {' or '.join(names[name] for name in near)}?"
@@ -120,16 +126,16 @@ class _Resolver:
             hint = f"the fields are {', '.join((*FIELDS, *sorted(self._known)[:20]))}"
         raise self._bad(field, f"no run has {field.name!r}; {hint}")
 
-    def check_order(self, order: Order) -> None:
-        """Check that runs can be sorted by a field."""
-        field = order.field
-        kinds = self._kinds(field)
+    def order(self, order: Order) -> Order:
+        """Return an order by a field that runs can be sorted by."""
+        field, kinds = self._find(order.field)
         if field.name in FIELDS and field.name not in ORDERS:
             text = f"runs are sorted by {', '.join(ORDERS)} or an attribute, not by {field.name!r}"
             raise self._bad(field, text)
         if len(kinds) > 1 or LIST in kinds:
             what = " and ".join(f"{_WORDS[kind]}s" for kind in sorted(kinds))
             raise self._bad(field, f"{field.name!r} has no order: runs have {what} there")
+        return Order(field, order.descending)
 
     def condition(self, condition: Condition) -> Condition:
         """Return a condition with values that compare."""
@@ -144,8 +150,8 @@ class _Resolver:
                 return self._test(condition)
 
     def _test(self, test: Test) -> Condition:
-        field = test.field
-        kinds = self._kinds(field)
+        field, kinds = self._find(test.field)
+        test = replace(test, field=field)
         match test:
             case IsNull():
                 return test
@@ -175,12 +181,12 @@ class _Resolver:
             raise self._bad(field, f"{field.name!r} has no order; compare it with = or !=")
 
     def _value(self, field: Field, kinds: frozenset[AttributeKind], value: Value) -> Value:
-        if field.name == STATUS and value not in self._statuses:
-            raise self._bad(field, f"a status is one of {', '.join(self._statuses)}; got {value!r}")
+        if field.name == STATUS:
+            return self._status(field, value)
         if isinstance(value, Now):
             value = Instant(self._now_us + value.offset_us)
         if isinstance(value, str) and TEXT not in kinds and TIME in kinds:
-            value = self._moment(field, value)
+            value = parse_instant(value) or value
         if kind_of(value) in kinds:
             return value
         name = field.name
@@ -191,15 +197,16 @@ class _Resolver:
         what = f"{name!r} is {wanted}, as {samples}"
         raise self._bad(field, f"{what}; it does not compare with a {_WORDS[kind_of(value)]}")
 
-    def _moment(self, field: Field, text: str) -> Value:
-        """Read a moment in quotes, as other languages have it; return what is none as it is."""
-        try:
-            at = datetime.fromisoformat(text)
-        except ValueError:
-            return text
-        if at.utcoffset() is None:
-            raise self._bad(field, f"{text!r} has no offset from UTC; write {at.isoformat()}Z")
-        return Instant(instant_us(at))
+    def _status(self, field: Field, value: Value) -> str:
+        for status in self._statuses:
+            if isinstance(value, str) and _letters(value) == _letters(status):
+                return status
+        raise self._bad(field, f"a status is one of {', '.join(self._statuses)}; got {value!r}")
+
+
+def _letters(status: str) -> str:
+    """Return what the spellings of a status share: 'timed_out', 'TimedOut', 'timed out'."""
+    return "".join(filter(str.isalnum, status.lower())).replace("canceled", "cancelled")
 
 
 def _by_kind(field: Field, values: Sequence[Value]) -> Condition:

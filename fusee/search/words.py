@@ -10,7 +10,10 @@ import msgspec
 from fusee.base.errors import BadQuery
 from fusee.base.limits import QUERY_BYTES_MAX
 
-_SYMBOLS = ("!=", "<=", ">=", "=", "<", ">", "(", ")", ",", "+", "-")
+_OTHER_SPELLINGS = {"==": "=", "<>": "!=", "≠": "!=", "≤": "<=", "≥": ">="}
+_SYMBOLS = (*_OTHER_SPELLINGS, "!=", "<=", ">=", "=", "<", ">", "(", ")", ",", "+", "-")
+_TYPOGRAPHIC_QUOTES = {**dict.fromkeys("‘’‚", "’‘'"), **dict.fromkeys("“”„", '”“"')}
+"""For each opening quote that editors and chat programs put in, the quotes that can close it."""
 _NAMES = frozenset(ascii_letters + digits + "_")
 _NUMBERS = _NAMES | frozenset(".:+-")
 
@@ -71,8 +74,10 @@ def cut(query: str) -> list[Word]:
 def _next(query: str, at: int) -> tuple[Word, int]:
     """Return the word that begins at a place, and where the next one may."""
     char = query[at]
-    if char == "'":
+    if char in "'\"":
         return _quoted(query, at)
+    if char in _TYPOGRAPHIC_QUOTES:
+        return _typographically_quoted(query, at)
     if char in digits:
         end = _end(query, at, _NUMBERS)
         return Word(WordKind.NUMBER, query[at:end], at), end
@@ -81,9 +86,7 @@ def _next(query: str, at: int) -> tuple[Word, int]:
         return Word(WordKind.NAME, query[at:end], at), end
     for symbol in _SYMBOLS:
         if query.startswith(symbol, at):
-            return Word(WordKind.SYMBOL, symbol, at), at + len(symbol)
-    if char == '"':
-        raise bad(query, at, "a text stands in single quotes: 'like this'")
+            return Word(WordKind.SYMBOL, _OTHER_SPELLINGS.get(symbol, symbol), at), at + len(symbol)
     raise bad(query, at, f"{char!r} has no meaning here")
 
 
@@ -94,12 +97,23 @@ def _end(query: str, at: int, chars: frozenset[str]) -> int:
 
 
 def _quoted(query: str, at: int) -> tuple[Word, int]:
-    """Read a text in quotes; a quote in it is written twice."""
+    """Read a text in single or double quotes; the same quote inside it is written twice."""
+    quote = query[at]
     parts: list[str] = []
     start = at + 1
-    while (end := query.find("'", start)) >= 0:
+    while (end := query.find(quote, start)) >= 0:
         parts.append(query[start:end])
-        if not query.startswith("''", end):
-            return Word(WordKind.TEXT, "'".join(parts), at), end + 1
+        if not query.startswith(quote * 2, end):
+            return Word(WordKind.TEXT, quote.join(parts), at), end + 1
         start = end + 2
-    raise bad(query, at, "this text has no end: a quote inside of a text is written twice, ''")
+    problem = f"this text has no end: a quote inside of a text is written twice, {quote * 2}"
+    raise bad(query, at, problem)
+
+
+def _typographically_quoted(query: str, at: int) -> tuple[Word, int]:
+    """Read a text in curly quotes. One that a letter follows is an apostrophe, and ends nothing."""
+    closing = _TYPOGRAPHIC_QUOTES[query[at]]
+    for end in range(at + 1, len(query)):
+        if query[end] in closing and not query[end + 1 : end + 2].isalnum():
+            return Word(WordKind.TEXT, query[at + 1 : end], at), end + 1
+    raise bad(query, at, "this text has no end; write it in straight quotes, 'like this'")

@@ -33,10 +33,11 @@ KNOWN = {
     "Tags": frozenset((Kind.LIST,)),
     "Size": frozenset((Kind.TEXT, Kind.NUMBER)),
 }
+STATUSES = ("running", "failed", "cancelled", "timed_out")
 
 
 def resolved(query: str) -> Search:
-    return resolve(parse(query), query, KNOWN, ("running", "failed"), now_us=10_000_000)
+    return resolve(parse(query), query, KNOWN, STATUSES, now_us=10_000_000)
 
 
 def compare(name: str, value: object) -> Compare:
@@ -83,11 +84,18 @@ def test_words_of_the_language_are_fields_where_a_field_stands() -> None:
         ("Total 5", 6, "expected =, !="),
         ("Total = 5 Paid = true", 10, "expected AND, OR"),
         ("(Total = 5", 10, "expected AND, OR or"),
-        ('Customer = "anna"', 11, "single quotes"),
+        ('Customer = "anna', 11, "has no end"),
+        ("Customer = “anna", 11, "straight quotes"),
+        ("Total NOT = 5", 10, "expected IN, BETWEEN"),
         ("Customer = 'anna", 11, "has no end"),
         ("Customer STARTS WITH 5", 21, "a text in quotes"),
-        ("started > 2026-06-02T10:00", 10, "has no offset from UTC"),
-        ("started > now - 2 hours", 16, "not a duration"),
+        ("started > 2026-06-02 10:00 CET", 10, "neither a number nor a datetime"),
+        ("started > 2026-06-02 10:00 PM", 10, "neither a number nor a datetime"),
+        ("started > 2026-02-30", 10, "neither a number nor a datetime"),
+        ("started > now - 2 months", 16, "no fixed length"),
+        ("started > now - 10M", 16, "minutes or months"),
+        ("started > now - 1,5h", 16, "decimals or thousands"),
+        ("started > now - AND Paid = true", 16, "expected a duration"),
         ("Total = 12a", 8, "neither a number nor a datetime"),
         ("Total = 9223372036854775808", 8, "64 bits"),
         ("Total = 1e999", 8, "too large"),
@@ -109,7 +117,7 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
     ("query", "says"),
     [
         ("Custmer = 'x'", "no run has 'Custmer'; did you mean Customer?"),
-        ("Status = 'failed'", "did you mean status?"),
+        ("Stats = 'failed'", "did you mean status?"),
         ("zzz = 1", "the fields are id, run, .* Customer"),
         ("Total = 'x'", "'Total' is a number, as 12.5; it does not compare with a text"),
         ("Paid > true", "no order"),
@@ -118,7 +126,7 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
         ("Total STARTS WITH 'x'", "is no text"),
         ("status = 'runing'", "one of running, failed"),
         ("Size BETWEEN 1 AND 'x'", "one kind"),
-        ("Due > '2026-06-02 10:00'", "no offset"),
+        ("Due > '01/02/2026'", "'Due' is a moment, as 2026-06-02T14:00Z"),
         ("ORDER BY Tags", "no order"),
         ("ORDER BY Size", "runs have texts and numbers"),
         ("ORDER BY workflow", "sorted by started, closed or an attribute"),
@@ -128,6 +136,66 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
 def test_what_fits_no_run_is_an_error_and_not_an_empty_list(query: str, says: str) -> None:
     with pytest.raises(BadQuery, match=says):
         resolved(query)
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("Total == 5", "Total = 5"),
+        ("Total<>5", "Total != 5"),
+        ("Total ≥ 5", "Total >= 5"),
+        ("Total NOT IN (1, 2)", "Total IS NOT NULL AND NOT Total IN (1, 2)"),
+        ("Total not between 1 and 2", "Total IS NOT NULL AND NOT Total BETWEEN 1 AND 2"),
+        ("Tags NOT CONTAINS 'a'", "Tags IS NOT NULL AND NOT Tags CONTAINS 'a'"),
+        ("id STARTS_WITH 'a'", "id STARTS WITH 'a'"),
+        ('Customer = "O\'Hara ""Jr"""', "Customer = 'O''Hara \"Jr\"'"),
+        ("Customer IN (“anna”, „ben“, ‘O’Hara’)", "Customer IN ('anna', 'ben', 'O’Hara')"),
+        ("STATUS = 'Running' GROUP BY Workflow", "status = 'running' GROUP BY workflow"),
+        ("Status IN ('TimedOut', 'CANCELED')", "status IN ('timed_out', 'cancelled')"),
+        ("customer IS NULL ORDER BY TOTAL DESC", "Customer IS NULL ORDER BY Total DESC"),
+        ("Due > now - 2 hours AND Paid = true", "Due > now - 2h AND Paid = true"),
+        ("Due IN (now - 1h 30m,now - 10)", "Due IN (now - 90m, now - 10s)"),
+        ("Due > NOW() - INTERVAL '1 day' ORDER BY Due", "Due > now - 1d ORDER BY Due"),
+        ("Due BETWEEN now - PT10M AND now", "Due BETWEEN now - 10m AND now"),
+    ],
+)
+def test_other_spellings_are_the_same_query(typed: str, meant: str) -> None:
+    assert resolved(typed) == resolved(meant)
+
+
+@pytest.mark.parametrize("quote", ["", "'", '"'])
+@pytest.mark.parametrize(
+    ("typed", "hours"),
+    [
+        ("1970-01-02", 24),
+        ("1970-01-02T15:00", 39),
+        ("1970-01-02 15:00:00", 39),
+        ("1970-01-02 15:00:00Z", 39),
+        ("1970-01-02t15:00z", 39),
+        ("1970-01-02 15:00 UTC", 39),
+        ("1970-01-02 15:00:00.000 +0200", 37),
+        ("1970-01-02 15:00-02:00", 41),
+        ("1970-01-02+02:00", 22),
+    ],
+)
+def test_a_datetime_is_in_utc_unless_it_has_an_offset(typed: str, hours: int, quote: str) -> None:
+    search = resolved(f"Due > {quote}{typed}{quote} ORDER BY Due")
+
+    assert search.where == Compare(Field("Due"), ">", Instant(hours * 3_600_000_000))
+
+
+def test_texts_keep_their_case_and_their_typographic_quotes() -> None:
+    assert resolved("customer = '“Anna”'").where == compare("Customer", "“Anna”")
+
+
+def test_attributes_that_differ_only_in_case_must_be_named_exactly() -> None:
+    def among_twins(query: str) -> Search:
+        known = dict.fromkeys(("Tier", "tier"), frozenset((Kind.NUMBER,)))
+        return resolve(parse(query), query, known, STATUSES, now_us=0)
+
+    assert among_twins("tier = 1").where == compare("tier", 1)
+    with pytest.raises(BadQuery, match="'TIER' can be Tier or tier"):
+        among_twins("TIER = 1")
 
 
 def test_moments_are_those_of_the_answer() -> None:

@@ -25,7 +25,7 @@ from fusee.search.expressions import (
     Search,
     StartsWith,
 )
-from fusee.search.resolve import kind_of
+from fusee.search.resolve import FIELDS, kind_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -42,7 +42,11 @@ COMPARE: dict[str, Callable[[Any, Any], bool]] = {
 }
 
 names = st.from_regex(r"[A-Za-z_][A-Za-z0-9_]{0,8}", fullmatch=True)
-fields = names.filter(lambda name: name.upper() != "NOT").map(Field)
+fields = (
+    names.filter(lambda name: name.upper() != "NOT")
+    .map(lambda name: name.lower() if name.lower() in FIELDS else name)
+    .map(Field)
+)
 values = st.one_of(
     st.text(),
     st.integers(-(2**63), 2**63 - 1),
