@@ -204,7 +204,7 @@ def test_check_says_whether_a_replica_can_be_lost(fusee):
 @pytest.mark.parametrize(
     ("options", "code", "text"),
     [
-        (["--seed", "a b"], 2, "is no address"),
+        (["--seed", "http://a"], 2, "is no address"),
         (["--seed", "host:0"], 2, "the port is a number"),
         (["--tls-cert", "a.pem"], 2, "belong together"),
         (["--watch", "0"], 2, "is not in the range"),
