@@ -74,8 +74,9 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             return messages.Runs(found.rows, found.cursor)
         case messages.AskCount(query):
             return messages.Counted(await call(requests.Count(query)))
-        case messages.AskRun(workflow_id, ordinal):
-            return messages.Shown(*await call(requests.Show(check_id(workflow_id), ordinal, True)))
+        case messages.AskRun(workflow_id, ordinal, full_inputs):
+            show = requests.Show(check_id(workflow_id), ordinal, True, full_inputs)
+            return messages.Shown(*await call(show))
         case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
             check_id(workflow_id)
             check_id(signal_id, what="signal's ID")

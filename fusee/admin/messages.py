@@ -52,6 +52,8 @@ class AskRun(Message, frozen=True, tag="run"):
 
     id: str
     ordinal: Ordinal | None = None
+    full_inputs: bool = True
+    """False abbreviates the inputs that are stored as deltas."""
 
 
 class SendSignal(Message, frozen=True, tag="signal"):

@@ -196,6 +196,8 @@ class Show(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show")
     workflow_id: Id
     ordinal: Ordinal | None
     with_journal: bool = False
+    full_inputs: bool = True
+    """False abbreviates the inputs that are stored as deltas."""
     result_type: ClassVar[Any] = tuple[RunInfo, list[JournalEntry]]
 
 

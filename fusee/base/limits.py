@@ -69,6 +69,16 @@ JOURNAL_BYTES_ENOUGH = 16 * MIB
 OPERATIONS_MAX_MIN = 2 * OPERATIONS_ENOUGH
 JOURNAL_BYTES_MAX_MIN = 2 * JOURNAL_BYTES_ENOUGH
 """The least that an engine may allow: a run is told to continue well before it is held."""
+JOURNAL_WARN_PERCENTS = (50, 75, 90)
+"""A run logs a warning when its journal reaches each of these shares of a limit."""
+STEP_INPUT_BYTES_WARN = PAYLOAD_BYTES_MAX // 2
+DELTA_INPUT_BYTES_MIN = 2 * KIB
+"""A smaller input of a step is always stored whole."""
+DELTA_BASES_MAX = 32
+DELTA_BASE_BYTES_MAX = 2 * PAYLOAD_BYTES_MAX
+"""How many recent inputs a run keeps in memory as bases for deltas, and their total size."""
+REBUILT_INPUT_BYTES_MAX = 256 * MIB
+"""How much a listing of one journal rebuilds from deltas. It abbreviates the older inputs."""
 ERROR_TEXT_BYTES_MAX = 64 * KIB
 TRACEBACK_BYTES_MAX = 32 * KIB
 ERROR_CHAIN_MAX = 8

@@ -104,7 +104,8 @@ def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
 
 
 def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
-    return target.ask(AskRun(name, ordinal), Shown, lambda: _nobody(target.directory)).info
+    request = AskRun(name, ordinal, full_inputs=False)
+    return target.ask(request, Shown, lambda: _nobody(target.directory)).info
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:

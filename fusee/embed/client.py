@@ -300,7 +300,9 @@ class Client:
     async def _show(self, request: requests.Show) -> tuple[views.RunInfo, list[views.JournalEntry]]:
         def look(found: Run | Finished) -> tuple[views.RunInfo, list[views.JournalEntry]]:
             info = views.describe(found, self.core.journal_limits)
-            return info, views.journal(found) if request.with_journal else []
+            if not request.with_journal:
+                return info, []
+            return info, views.journal(found, full_inputs=request.full_inputs)
 
         return await self._view(request.workflow_id, request.ordinal, look)
 

@@ -105,6 +105,11 @@ class Run(Generic[R]):
         """Return what the run is and what it waits for. Raises `RunNotFound`."""
         return (await self._client.call(Show(self.id, self.ordinal)))[0]
 
-    async def journal(self) -> list[JournalEntry]:
-        """Return the run's operations in the order its code called them. Raises `RunNotFound`."""
-        return (await self._client.call(Show(self.id, self.ordinal, with_journal=True)))[1]
+    async def journal(self, *, full_inputs: bool = True) -> list[JournalEntry]:
+        """Return the run's operations in the order its code called them. Raises `RunNotFound`.
+
+        Large inputs may be stored as differences from earlier ones. The newest 256 MiB of them
+        are rebuilt, or none with `full_inputs=False`; see `JournalEntry.input_base` for the others.
+        """
+        request = Show(self.id, self.ordinal, with_journal=True, full_inputs=full_inputs)
+        return (await self._client.call(request))[1]

@@ -146,6 +146,8 @@ def weight_of(run: Run) -> int:
     groups, program = run.groups, run.program
     operations = 1 if program is None else len(program.pending)
     journal_bytes = COPIES * sum(map(len, groups)) + TURN_BYTES * len(groups)
+    if program is not None and program.machine.inputs is not None:
+        journal_bytes += program.machine.inputs.size_bytes
     return RUN_BYTES + CODE_BYTES + OPERATION_BYTES * operations + journal_bytes
 
 

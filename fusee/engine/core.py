@@ -26,6 +26,7 @@ from fusee.engine.steps import clear_inbox, keep_arrived, start
 from fusee.engine.table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.watch import TurnWatch
+from fusee.journal.history import DamagedJournal
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.journal.texts import woken_from_outside
 from fusee.record.group import ENCODED_MARKS, encode_records
@@ -300,10 +301,12 @@ class Core:
         machine, source = program.machine, program.rest().source
         self.hold_for(run, woken_from_outside(machine.facts, machine.position, source))
 
-    def hold_for(self, run: Run, error: CodeError | PayloadError) -> None:
+    def hold_for(self, run: Run, error: CodeError | PayloadError | DamagedJournal) -> None:
         """Hold a run for an error of its code or its journal."""
         if isinstance(error, NonDeterminism):
             reason = "nondeterminism"
+        elif isinstance(error, DamagedJournal):
+            reason = "damaged-journal"
         else:
             reason = "decode" if isinstance(error, PayloadError) else "journal-full"
         self.hold(run, Held(reason, str(error)))

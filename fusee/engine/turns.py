@@ -235,6 +235,9 @@ def _record_turn(core: Core, run: Run, program: Program) -> None:
             machine.marks = 0
     else:
         ticket = run.last_ticket
+    if machine.warnings:
+        program.said.extend((WARNING, text) for text in machine.warnings)
+        machine.warnings = ()
     if program.said:
         core.gate.when(ticket, core.say, program.take_said())
     if program.cancelled:
@@ -255,6 +258,7 @@ def _check_replay(core: Core, run: Run, program: Program, history: History) -> N
     if machine.mismatch is not None:
         core.hold_for(run, machine.mismatch)
     elif upcoming is not None:
+        program.called.clear()  # Otherwise it would keep the arguments of every finished step.
         core.queue(run)
     elif history.closed is not None:
         _finish_view(core, run, program)
@@ -269,6 +273,7 @@ def _go_live(run: Run, program: Program, history: History) -> None:
     once more while its outcome waits for its turn, and a step not start again.
     """
     program.machine.go_live()
+    program.called = list(program.pending.values())
     for record in history.undelivered.values():
         run.inbox.append(
             Arrival(

@@ -14,13 +14,15 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.durations import instant
-from fusee.base.limits import TREE_RUNS_MAX
+from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.run import Finished, Run, records_of
 from fusee.journal.history import build_history, size_bytes_in
+from fusee.journal.inputs import InputCache, delta_of
 from fusee.journal.texts import operation_text
 from fusee.record.attributes import Attributes
 from fusee.record.failure import describe_failure
 from fusee.record.kinds import (
+    SCHEDULED_INPUT_DELTA,
     AnyRecord,
     AttemptFailed,
     Closed,
@@ -97,7 +99,7 @@ class RunInfo(msgspec.Struct, frozen=True):
     """The IDs to which its code has sent signals, each once; the first 200."""
     journal_operations: int = 0
     journal_bytes: int = 0
-    """Of inputs and outcomes, as they count against the limit."""
+    """Of inputs and outcomes as they are stored, which is what counts against the limit."""
     journal_operations_max: int | None = None
     journal_bytes_max: int | None = None
     """The limits of the engine that answers; None where the files are read without one."""
@@ -120,6 +122,9 @@ class JournalEntry(msgspec.Struct, frozen=True):
     took_us: int | None
     attempts: int
     errors: list[str] = []
+    input_base: int | None = None
+    """Set if `input` is abbreviated: the position whose input it was stored as a difference from.
+    `input` is then a JSON object with `base`, the whole `size_bytes`, and the `added` texts."""
 
 
 class RunRow(msgspec.Struct, frozen=True):
@@ -272,8 +277,12 @@ def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
     return found
 
 
-def journal(run: Run | Finished) -> list[JournalEntry]:
-    """Return the operations of a run in the order its code called them."""
+def journal(run: Run | Finished, *, full_inputs: bool = True) -> list[JournalEntry]:
+    """Return the operations of a run in the order its code called them.
+
+    With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
+    `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
+    """
     records = [record for turn in records_of(run) for record in turn]
     completed: dict[int, Completed] = {}
     errors: dict[int, list[str]] = {}
@@ -295,11 +304,34 @@ def journal(run: Run | Finished) -> list[JournalEntry]:
                 pass
             case Started() | Closed() | Parked() | Continues():
                 pass
+    operations = {r.position: r for r in records if isinstance(r, Scheduled | Immediate)}
+    delta_texts = _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
     return [
-        _entry(r, completed, delivered, errors, signals)
-        for r in records
-        if isinstance(r, Scheduled | Immediate)
+        _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
     ]
+
+
+def _delta_texts(
+    operations: dict[int, Scheduled | Immediate], rebuilt_bytes_max: int
+) -> dict[int, tuple[str, int | None]]:
+    """Return `input` and `input_base` for each position whose input is stored as a delta."""
+    texts: dict[int, tuple[str, int | None]] = {}
+    to_rebuild: list[Scheduled] = []
+    size_bytes = 0
+    for record in reversed(operations.values()):
+        if isinstance(record, Scheduled) and record.flags & SCHEDULED_INPUT_DELTA:
+            delta = delta_of(record)
+            size_bytes += delta.size_bytes
+            if size_bytes <= rebuilt_bytes_max:
+                to_rebuild.append(record)
+                continue
+            added = [piece.decode(errors="replace") for piece in delta.inserted]
+            summary = {"base": delta.base, "size_bytes": delta.size_bytes, "added": added}
+            texts[record.position] = msgspec.json.encode(summary).decode(), delta.base
+    inputs = InputCache()
+    for record in reversed(to_rebuild):
+        texts[record.position] = text_of(inputs.read(record, operations)), None
+    return texts
 
 
 def _entry(
@@ -308,6 +340,7 @@ def _entry(
     delivered: set[int],
     errors: dict[int, list[str]],
     signals: dict[int, SignalReceived],
+    delta_texts: dict[int, tuple[str, int | None]],
 ) -> JournalEntry:
     kind = operation_text(record.op, "").removesuffix("()")
     at = instant(record.at_us)
@@ -317,11 +350,15 @@ def _entry(
     done = completed.get(record.position)
     failed = errors.get(record.position, [])
     outcome = None if done is None else _outcome_text(done, signals)
+    if record.position in delta_texts:
+        input_text, input_base = delta_texts[record.position]
+    else:
+        input_text, input_base = text_of(record.input) if record.input else _due_text(record), None
     return JournalEntry(
         position=record.position,
         kind=kind,
         name=record.name,
-        input=text_of(record.input) if record.input else _due_text(record),
+        input=input_text,
         outcome=outcome,
         status="scheduled" if done is None else Outcome(done.outcome).name.lower(),
         delivered=record.position in delivered,
@@ -329,6 +366,7 @@ def _entry(
         took_us=None if done is None else done.at_us - record.at_us,
         attempts=done.attempt if done is not None else len(failed) + 1,
         errors=failed,
+        input_base=input_base,
     )
 
 

@@ -16,13 +16,20 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, DecodeError
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import (
+    DELTA_INPUT_BYTES_MIN,
     JOURNAL_BYTES_ENOUGH,
     JOURNAL_BYTES_MAX,
+    JOURNAL_WARN_PERCENTS,
     MIB,
     OPERATIONS_ENOUGH,
     OPERATIONS_MAX,
+    PAYLOAD_BYTES_MAX,
+    STEP_INPUT_BYTES_WARN,
 )
+from fusee.journal.history import DamagedJournal
+from fusee.journal.inputs import InputCache
 from fusee.journal.texts import (
     Called,
     mismatch_at_call,
@@ -31,7 +38,15 @@ from fusee.journal.texts import (
 )
 from fusee.record.attributes import size_bytes_of
 from fusee.record.group import DESCRIBES
-from fusee.record.kinds import AnyRecord, Completed, Described, Drawn, OpKind, Scheduled
+from fusee.record.kinds import (
+    SCHEDULED_INPUT_DELTA,
+    AnyRecord,
+    Completed,
+    Described,
+    Drawn,
+    OpKind,
+    Scheduled,
+)
 
 if TYPE_CHECKING:
     from fusee.journal.history import History
@@ -56,9 +71,13 @@ class Machine:
 
     __slots__ = (
         "_bytes_max",
+        "_bytes_warn",
+        "_has_large_input",
         "_operations_max",
+        "_operations_warn",
         "facts",
         "history",
+        "inputs",
         "locate",
         "marks",
         "mismatch",
@@ -66,6 +85,7 @@ class Machine:
         "out",
         "position",
         "size_bytes",
+        "warnings",
     )
 
     def __init__(
@@ -76,17 +96,26 @@ class Machine:
         limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
         self._operations_max, self._bytes_max = limits
+        self._operations_warn = self._operations_max * JOURNAL_WARN_PERCENTS[0] // 100
+        self._bytes_warn = self._bytes_max * JOURNAL_WARN_PERCENTS[0] // 100
+        """The sizes at which the next warning is due; after the last warning, the limits."""
+        self._has_large_input = False
+        self.warnings: tuple[str, ...] = ()
+        """Lines for the log. The engine emits them when the present turn is committed."""
+        self.inputs: InputCache | None = None
+        """Made for the first large input of a step."""
         self.facts = facts
         self.history = history
         self.now_us = now_us
         self.position = 0
         self.size_bytes = 0
-        """Inputs and outcomes of the operations, as far as the code has called and seen them. Not
-        the size of the records: replay must find the same at the same place (J-7)."""
+        """Inputs and outcomes of the operations as they are stored, as far as the code has called
+        and seen them. Not the size of the records: replay must find the same at the same place
+        (J-7)."""
         self.out: list[AnyRecord] = []
         self.marks = 0
         """Of the group that `out` becomes."""
-        self.mismatch: CodeError | DecodeError | None = None
+        self.mismatch: CodeError | DecodeError | DamagedJournal | None = None
         self.locate: Callable[[], str] = str
         """Says where in the code the present call was made: "file:line in function"."""
 
@@ -113,8 +142,12 @@ class Machine:
         if history is None or (
             self._matches(position, op, name) and position > history.position_last
         ):
+            if len(data) >= DELTA_INPUT_BYTES_MIN and op == OpKind.STEP:
+                delta = self._compress(position, name, data)
+                if delta is not None:
+                    data, flags = delta, flags | SCHEDULED_INPUT_DELTA
             size_bytes = self.size_bytes + len(data)
-            is_near_a_limit = position >= self._operations_max or size_bytes >= self._bytes_max
+            is_near_a_limit = position >= self._operations_warn or size_bytes >= self._bytes_warn
             if is_near_a_limit and not self._has_room(position, len(data)):
                 return None
             self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags))
@@ -125,8 +158,69 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Scheduled), "only draws are recorded as drawn"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
+            if not self._replay_input(recorded):
+                return None
+            self._pass_thresholds(position, self.size_bytes)
         self.position = position
         return position
+
+    def _compress(self, position: int, name: str, data: bytes) -> bytes | None:
+        """Return the delta to store for a large input of a step, None to store the input."""
+        if len(data) >= STEP_INPUT_BYTES_WARN and not self._has_large_input:
+            self._has_large_input = True
+            self._warn(
+                f"the arguments of step '{name}' are {len(data):,} bytes, and a call with more than"
+                f" {PAYLOAD_BYTES_MAX:,} raises PayloadTooLarge; shorten or summarize a history"
+                " that grows, or store it elsewhere and pass a reference"
+            )
+        if self.facts.format_level < FormatLevel.INPUT_DELTAS:
+            return None
+        if self.inputs is None:
+            self.inputs = InputCache()
+        return self.inputs.compress(position, name, data)
+
+    def _replay_input(self, recorded: Scheduled) -> bool:
+        """Put a recorded input into the cache if it is large; return False if it is damaged."""
+        data = recorded.input
+        if recorded.op != OpKind.STEP:
+            return True
+        is_large = recorded.flags & SCHEDULED_INPUT_DELTA or len(data) >= DELTA_INPUT_BYTES_MIN
+        if is_large and self.facts.format_level >= FormatLevel.INPUT_DELTAS:
+            assert self.history is not None
+            if self.inputs is None:
+                self.inputs = InputCache()
+            try:
+                data = self.inputs.read(recorded, self.history.scheduled)
+            except DamagedJournal as error:
+                self.mismatch = error.with_traceback(None)
+                return False
+        self._has_large_input |= len(data) >= STEP_INPUT_BYTES_WARN
+        return True
+
+    def _warn(self, text: str) -> None:
+        self.warnings += (f"{self.facts.workflow_id}/{self.facts.ordinal} {text}",)
+
+    def _warn_of_size(self, position: int, size_bytes: int) -> None:
+        """Log that the journal has reached the next share of a limit."""
+        if self._pass_thresholds(position, size_bytes):
+            self._warn(
+                f"has used {position:,} of {self._operations_max:,} operations and"
+                f" {size_bytes // MIB} of {self._bytes_max // MIB} MiB of its journal, and will be"
+                " held at either limit; add `if ctx.should_continue_as_new: return"
+                " ctx.continue_as_new(...)` to its loop"
+            )
+
+    def _pass_thresholds(self, position: int, size_bytes: int) -> bool:
+        """Move the thresholds beyond these sizes; return whether one was reached.
+
+        Replay calls this too, so a run that is loaded again does not repeat its warnings.
+        """
+        if position < self._operations_warn and size_bytes < self._bytes_warn:
+            return False
+        before = self._operations_warn, self._bytes_warn
+        self._operations_warn = _next_threshold(position, self._operations_max)
+        self._bytes_warn = _next_threshold(size_bytes, self._bytes_max)
+        return before != (self._operations_warn, self._bytes_warn)
 
     def _has_room(self, position: int, more_bytes: int) -> bool:
         """Whether the journal takes one more operation; else the run is held."""
@@ -135,6 +229,7 @@ class Machine:
         elif self.size_bytes + more_bytes > self._bytes_max:
             what = f"{self._bytes_max // MIB} MiB of inputs and outcomes"
         else:
+            self._warn_of_size(position, self.size_bytes + more_bytes)
             return True
         run = f"{self.facts.workflow_id}/{self.facts.ordinal}"
         self.mismatch = CodeError(
@@ -154,6 +249,7 @@ class Machine:
                 return None
             recorded = self.history.scheduled.get(position)
             if isinstance(recorded, Drawn):
+                self._pass_thresholds(position, self.size_bytes + len(recorded.value))
                 self.position = position
                 return recorded.value
         if not self._has_room(position, len(fresh)):
@@ -178,6 +274,7 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Described), "it has matched"
             size_bytes = size_bytes_of(recorded.changes)  # Not what the code of today gives (J-2).
+            self._pass_thresholds(position, self.size_bytes + size_bytes)
         self.size_bytes += size_bytes
         self.position = position
         return True
@@ -190,9 +287,14 @@ class Machine:
         return recorded.due_us if isinstance(recorded, Scheduled) else 0
 
     def recorded_input(self, position: int) -> bytes | None:
-        """Return the input that the journal holds for a position, None for none."""
-        recorded = None if self.history is None else self.history.scheduled.get(position)
-        return recorded.input if isinstance(recorded, Scheduled) else None
+        """Return the whole input that the journal holds for the position just scheduled."""
+        history = self.history
+        recorded = None if history is None else history.scheduled.get(position)
+        if history is None or not isinstance(recorded, Scheduled):
+            return None
+        if self.inputs is None:
+            return recorded.input
+        return self.inputs.read(recorded, history.scheduled)
 
     def recorded_immediate(self, position: int) -> Completed | None:
         """Return the outcome recorded in the turn of the call itself, None when there is none."""
@@ -251,3 +353,9 @@ class Machine:
         assert self.history is not None
         assert not self.history.deliveries, "outcomes are still to be handed over"
         self.history = None
+
+
+def _next_threshold(used: int, limit: int) -> int:
+    """Return the lowest size above `used` at which a warning is due; after the last, the limit."""
+    thresholds = (limit * percent // 100 for percent in JOURNAL_WARN_PERCENTS)
+    return next((threshold for threshold in thresholds if threshold > used), limit)

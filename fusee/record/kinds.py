@@ -92,7 +92,10 @@ class Started(Record, frozen=True, tag=1):
 
 
 class Scheduled(Record, frozen=True, tag=2):
-    """The code called an operation. For a sleep or wait `due_us` is its timer, 0 for none."""
+    """The code called an operation. For a sleep or wait `due_us` is its timer, 0 for none.
+
+    `input` is what is stored, which may be a delta: `journal.inputs` gives the whole input.
+    """
 
     position: int
     op: int
@@ -218,3 +221,5 @@ Immediate = Drawn | Described
 
 SCHEDULED_READ_ONLY = 1
 """Flag of a Scheduled record: the step changes nothing outside and does not wait at a gate."""
+SCHEDULED_INPUT_DELTA = 2
+"""Flag of a Scheduled record: `input` is a `record.delta.Delta`. From format level 3 on (K-4)."""

@@ -10,13 +10,18 @@ from bisect import insort
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
+from msgspec.structs import replace
+
 from fusee.io.log_files import read_superblock
+from fusee.journal.history import DamagedJournal
+from fusee.journal.inputs import InputCache
 from fusee.log.batch import decode_batch, sections
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, split_units
 from fusee.log.scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
 from fusee.record.group import DELETES, decode_records, decode_section
 from fusee.record.kinds import (
+    SCHEDULED_INPUT_DELTA,
     AttemptFailed,
     Closed,
     Completed,
@@ -44,6 +49,10 @@ class Facts:
     def __init__(self) -> None:
         self.started: dict[str, Started] = {}
         self.scheduled: dict[str, Scheduled] = {}
+        """With whole inputs, also where the log has a delta."""
+        self.input_deltas = 0
+        self._stored: dict[str, dict[int, Scheduled]] = defaultdict(dict)
+        self._inputs: dict[str, InputCache] = defaultdict(InputCache)
         self.completed: dict[str, Completed] = {}
         self.attempts_failed: dict[str, int] = {}
         self.signals: dict[tuple[str, str], bytes] = {}
@@ -100,7 +109,7 @@ class Facts:
                 self._once(self.started, run, record)
                 self.attributes[run] = [record.attributes]
             case Scheduled():
-                self._once(self.scheduled, f"{run}/{record.position}", record)
+                self._once(self.scheduled, f"{run}/{record.position}", self._whole(run, record))
             case Completed():
                 self._once(self.completed, f"{run}/{record.position}", record)
                 self.values[run].append(record.payload)
@@ -128,6 +137,19 @@ class Facts:
                 self._once(self.continues, run, record)
             case _:
                 pass
+
+    def _whole(self, run: str, record: Scheduled) -> Scheduled:
+        """Return a record with its whole input. A delta must fit an earlier input (J-11)."""
+        self._stored[run][record.position] = record
+        if not record.flags & SCHEDULED_INPUT_DELTA:
+            return record
+        self.input_deltas += 1
+        try:
+            data = self._inputs[run].read(record, self._stored[run])
+        except DamagedJournal as error:
+            self.contradictions.append(f"{run}: {error}")
+            data = b""
+        return replace(record, input=data, flags=record.flags & ~SCHEDULED_INPUT_DELTA)
 
     def _passes(self, run: str, at_us: int) -> None:
         """The code of a run has seen a time, and no later one before."""

@@ -1,0 +1,137 @@
+"""The recent large inputs of one run: bases for new deltas, and for reading recorded ones (J-11).
+
+The cache is no part of the format. A delta names its base by position, and a reader that does not
+have the base in memory rebuilds it from the records. Replay fills the cache with the recorded
+inputs, never with what today's code passes.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.base.limits import DELTA_BASE_BYTES_MAX, DELTA_BASES_MAX, DELTA_INPUT_BYTES_MIN, KIB, MIB
+from fusee.journal.history import DamagedJournal
+from fusee.record.delta import (
+    BadDelta,
+    Delta,
+    apply_delta,
+    common_prefix,
+    decode_delta,
+    encode_delta,
+    make_delta,
+)
+from fusee.record.kinds import SCHEDULED_INPUT_DELTA, OpKind, Scheduled
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from fusee.record.kinds import Immediate
+
+_SAMPLES: Final = 4
+_SAMPLE_BYTES: Final = 64
+_SHIFT_BYTES_MIN: Final = 16 * KIB
+_MISSES_MAX: Final = 4
+_UNSEARCHED_BYTES_MAX: Final = MIB
+"""A step whose last inputs resembled nothing is searched again only after it has stored as much as
+the cache holds, or this much. Workflows that pass unrelated documents then pay for few searches."""
+
+
+class InputCache:
+    """Whole inputs by position, oldest first, within `DELTA_BASES_MAX` and its byte limit."""
+
+    __slots__ = ("_inputs", "_misses", "size_bytes")
+
+    def __init__(self) -> None:
+        self._inputs: dict[int, bytes] = {}
+        self._misses: dict[str, tuple[int, int]] = {}
+        """By step name: searches in a row that failed, and the bytes stored since the last one."""
+        self.size_bytes = 0
+
+    def compress(self, position: int, name: str, data: bytes) -> bytes | None:
+        """Remember a step's input. Return its encoded delta, or None if that would save little."""
+        misses, unsearched = self._misses.pop(name, (0, 0))
+        unsearched += len(data)
+        if misses < _MISSES_MAX or unsearched >= min(self.size_bytes, _UNSEARCHED_BYTES_MAX):
+            base = self._best_base(data)
+            if base is not None:
+                delta = make_delta(base, self._inputs[base], data)
+                stored = encode_delta(delta)
+                if len(stored) <= len(data) * 3 // 4:
+                    self._add(position, data, delta)
+                    return stored
+            misses, unsearched = misses + 1, 0
+        self._misses[name] = misses, unsearched
+        if len(self._misses) > DELTA_BASES_MAX:
+            del self._misses[next(iter(self._misses))]
+        self._add(position, data, None)
+        return None
+
+    def read(self, record: Scheduled, records: Mapping[int, Scheduled | Immediate]) -> bytes:
+        """Return the whole input of a record, and remember it. Raises `DamagedJournal`.
+
+        `records` has the run's earlier operations by position. Reading them in order is fastest.
+        """
+        chain: list[tuple[int, Delta]] = []
+        while (data := self._inputs.get(record.position)) is None:
+            if not record.flags & SCHEDULED_INPUT_DELTA:
+                data = record.input
+                if record.op == OpKind.STEP and len(data) >= DELTA_INPUT_BYTES_MIN:
+                    self._add(record.position, data, None)
+                break
+            delta = delta_of(record)
+            base = records.get(delta.base)
+            if not isinstance(base, Scheduled) or delta.base >= record.position:
+                raise _damaged(record.position, f"its base, position {delta.base}, is not there")
+            chain.append((record.position, delta))
+            record = base
+        for position, delta in reversed(chain):
+            try:
+                data = apply_delta(delta, data)
+            except BadDelta as error:
+                raise _damaged(position, str(error)) from None
+            self._add(position, data, delta)
+        return data
+
+    def _add(self, position: int, data: bytes, delta: Delta | None) -> None:
+        inputs = self._inputs
+        if delta is not None and delta.copied_bytes >= len(inputs.get(delta.base, b"")) * 7 // 8:
+            # The new input has nearly all of its base, so it serves in its place.
+            self.size_bytes -= len(inputs.pop(delta.base, b""))
+        inputs[position] = data
+        self.size_bytes += len(data)
+        while len(inputs) > DELTA_BASES_MAX or self.size_bytes > DELTA_BASE_BYTES_MAX:
+            self.size_bytes -= len(inputs.pop(next(iter(inputs))))
+
+    def _best_base(self, data: bytes) -> int | None:
+        """Return the position of the input that resembles `data` most, None if none does.
+
+        It is not always the newest one: a run may hold several conversations at once.
+        """
+        offsets = [len(data) * (2 * n + 1) // (2 * _SAMPLES) for n in range(_SAMPLES)]
+        # Content that has moved further than this makes up a good part of the input, so storing
+        # the input whole costs only a constant factor.
+        shift = max(_SHIFT_BYTES_MIN, len(data) // 8)
+        samples = [
+            (data[at : at + _SAMPLE_BYTES], max(0, at - shift), at + shift) for at in offsets
+        ]
+        best = (0, 0, 0)
+        for position, base in reversed(self._inputs.items()):
+            hits = 0
+            for sample, start, end in samples:
+                hits += base.find(sample, start, end) >= 0
+            if hits and hits >= best[0]:
+                shared = common_prefix(base, 0, data, 0, min(len(base), len(data)))
+                best = max(best, (hits, shared // _SAMPLE_BYTES, position))
+        return best[2] or None
+
+
+def delta_of(record: Scheduled) -> Delta:
+    """Return the delta of a record that has `SCHEDULED_INPUT_DELTA`. Raises `DamagedJournal`."""
+    try:
+        return decode_delta(record.input)
+    except BadDelta as error:
+        raise _damaged(record.position, str(error)) from None
+
+
+def _damaged(position: int, why: str) -> DamagedJournal:
+    return DamagedJournal(f"the input at position {position} cannot be rebuilt: {why}")
