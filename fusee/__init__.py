@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from fusee.embed.handle import Run
     from fusee.engine.views import JournalEntry, RunInfo, RunStatus
     from fusee.record.failure import is_error
+    from fusee.record.payload import register_type
     from fusee.runtime.config import ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
@@ -147,6 +148,7 @@ __all__ = [
     "WorkflowTimedOut",
     "current_step",
     "is_error",
+    "register_type",
     "step",
     "workflow",
 ]
@@ -157,6 +159,7 @@ _HOMES = {
     "fusee.embed.handle": ("Run",),
     "fusee.engine.views": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.record.failure": ("is_error",),
+    "fusee.record.payload": ("register_type",),
     "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),

@@ -22,6 +22,7 @@ from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.messages import Refused, ticket_of
 from fusee.engine.run import Finished
 from fusee.engine.turns import closed
+from fusee.record.exact import is_same_payload
 from fusee.record.group import CLOSES, STARTS
 from fusee.record.kinds import Closed, Started, Status
 
@@ -61,8 +62,7 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
         if first is None:
             # It was deleted, and its input with it; the newest that continues it stands for it.
             return Admitted(known, ticket_of(core, known), True)
-        input_differs = first.facts().input != started.input
-        return Admitted(first, ticket_of(core, first), True, input_differs)
+        return Admitted(first, ticket_of(core, first), True, _input_differs(first.facts(), started))
     before = core.table.latest(workflow_id)
     if before is None:
         return _begin(core, workflow_id, started)
@@ -85,6 +85,10 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
     )
 
 
+def _input_differs(recorded: Started, repeated: Started) -> bool:
+    return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
+
+
 def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Admitted:
     """The ID has an open run."""
     facts = run.facts()
@@ -93,7 +97,7 @@ def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Ad
         raise Refused(AlreadyRunning(f"{what}, not {started.workflow!r}", run), run.last_ticket)
     match policy.on_conflict:
         case "use_existing":
-            return Admitted(run, run.last_ticket, False, facts.input != started.input)
+            return Admitted(run, run.last_ticket, False, _input_differs(facts, started))
         case "terminate_existing":
             if core.storage_full:
                 raise _no_room(core)

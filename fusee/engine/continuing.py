@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from fusee.base.checksum import hash128
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
 from fusee.engine.run import records_of
+from fusee.record.exact import plain_payload
 from fusee.record.group import CLOSES, INHERITED, STARTS
 from fusee.record.kinds import (
     AnyRecord,
@@ -159,7 +160,9 @@ def was_read_before(run: Run | Finished, signal_id: str, payload: bytes) -> bool
         place = known.find(mark, place + 1)
     if place < 0:
         return None
-    return known[place + _MARK_BYTES : place + _KNOWN_BYTES] == _mark(payload)
+    # A run below format level 3 has recorded the value without its details.
+    marks = _mark(payload), _mark(plain_payload(payload))
+    return known[place + _MARK_BYTES : place + _KNOWN_BYTES] in marks
 
 
 def _mark(data: bytes) -> bytes:

@@ -15,6 +15,7 @@ from fusee.base.ids import ShardId
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.continuing import missing_signals, signals_in, was_read_before
 from fusee.engine.run import Finished, Run, Signals
+from fusee.record.exact import is_same_payload
 from fusee.record.group import decode_journal, encode_records
 from fusee.record.kinds import SignalReceived, Status
 
@@ -134,7 +135,10 @@ def signal(
         return Signalled(ticket_of(core, ended), input_differs=not past)
     signals = signals_of(core, run)
     known = signals.ids.get(signal_id)
-    past = was_read_before(run, signal_id, payload) if known is None else known == payload
+    if known is None:
+        past = was_read_before(run, signal_id, payload)
+    else:
+        past = is_same_payload(known, payload, run.facts().format_level)
     if past is not None:
         return Signalled(run.last_ticket, input_differs=not past)
     record = _next_signal(core, run, signals, name, signal_id, payload, sender="")
@@ -158,7 +162,7 @@ def _was_received(run: Run | Finished, signal_id: str, payload: bytes) -> bool |
     """Say whether an ended run has received a signal: None is no, else whether it was equal."""
     for signal in signals_in(run)[0].values():
         if signal.signal_id == signal_id:
-            return signal.payload == payload
+            return is_same_payload(signal.payload, payload, run.facts().format_level)
     return was_read_before(run, signal_id, payload)
 
 

@@ -13,8 +13,17 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from fusee.record.exact import KEY, split_details, with_details, writes_exactly
 from fusee.record.plan import Misfit, Plan, Unfit, describe
-from fusee.record.scalars import NUMBER, as_array, as_object, kind_of, write
+from fusee.record.scalars import (
+    NUMBER,
+    as_array,
+    as_builtin,
+    as_object,
+    check_no_attributes,
+    kind_of,
+    write,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -64,6 +73,11 @@ class _ItemsPlan(Plan):
     def accepts(self, value: Any) -> bool:
         return isinstance(value, self.accepted)
 
+    def _check_subclass(self, value: Any) -> None:
+        if not isinstance(value, self.accepted):
+            raise self.misfit(value)
+        check_no_attributes(value, self.label)
+
 
 class ListPlan(_ItemsPlan):
     """A list, or a tuple of any length."""
@@ -71,8 +85,8 @@ class ListPlan(_ItemsPlan):
     __slots__ = ()
 
     def lower(self, value: Any) -> Any:
-        if not isinstance(value, self.accepted):
-            raise self.misfit(value)
+        if type(value) not in self.accepted:
+            self._check_subclass(value)
         if {*map(type, value)} <= self.item.plain:
             return value
         out = lower_items(self.item, value)
@@ -89,8 +103,8 @@ class SetPlan(_ItemsPlan):
     __slots__ = ()
 
     def lower(self, value: Any) -> Any:
-        if not isinstance(value, self.accepted):
-            raise self.misfit(value)
+        if type(value) not in self.accepted:
+            self._check_subclass(value)
         items = list(value)
         if not {*map(type, items)} <= self.item.plain:
             try:
@@ -140,6 +154,7 @@ class TuplePlan(Plan):
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
             raise self.misfit(value)
+        check_no_attributes(value, self.label)
         if len(value) != len(self.items):
             raise Misfit(f"expected {self.label}, got a tuple of {len(value)}")
         out: list[Any] = []
@@ -166,6 +181,21 @@ class TuplePlan(Plan):
         return tuple(out) if self.base is tuple else self.base._make(out)
 
 
+def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
+    """Return the dict that an instance of a subclass of dict stands for. Raises `Unfit`."""
+    if not isinstance(value, dict):
+        raise plan.misfit(value)
+    members = cast("dict[Any, Any]", value)
+    if not writes_exactly():
+        return members
+    check_no_attributes(members, "dict")
+    # msgspec reads the underlying dict, which has neither an OrderedDict's order nor overrides.
+    plain = dict(members.items())
+    if not dict[Any, Any].__eq__(plain, members):
+        raise Unfit(f"a {describe(value)} holds more than its items; convert it to a dict first")
+    return plain
+
+
 class DictPlan(Plan):
     """A dict. Keys are text in JSON; the annotation brings ints, enums, dates back."""
 
@@ -185,28 +215,36 @@ class DictPlan(Plan):
         return isinstance(value, Mapping)
 
     def lower(self, value: Any) -> Any:
-        if not isinstance(value, dict):
-            raise self.misfit(value)
-        members = cast("dict[Any, Any]", value)
+        members: dict[Any, Any] = value
+        if type(value) is not dict:
+            members = plain_dict(self, value)
         keys: Iterable[Any] = members
         if not {*map(type, members)} <= self.key.plain:
             keys = [self._lower_key(key) for key in members]
         values: Iterable[Any] = members.values()
         if not {*map(type, values)} <= self.value.plain:
             values = self._lower_values(members)
-        elif keys is members:
+        elif keys is members and KEY not in members:
             return members
-        return dict(zip(keys, values, strict=True))
+        out = dict(zip(keys, values, strict=True))
+        # A user's dict that looks like a tag is wrapped in one, which the reader takes off.
+        return out if split_details(out)[1] is None else with_details(out, {})
 
     def _lower_key(self, key: Any) -> Any:
         try:
-            return self.key.lower(key)
+            lowered = self.key.lower(key)
         except Unfit as unfit:
             unfit.text = (
                 f"the key {key!r:.80} does not fit {self.label}; annotate the keys' type, "
                 "for example dict[int, ...], or convert them to str"
             )
             raise unfit from None
+        if split_details(lowered)[1] is not None:
+            raise Unfit(
+                f"the key {key!r:.80} would lose its time zone or its class; convert the keys to "
+                "UTC or to plain values, or use a list of pairs"
+            )
+        return lowered
 
     def _lower_values(self, value: dict[Any, Any]) -> list[Any]:
         out: list[Any] = []
@@ -241,7 +279,7 @@ class DictPlan(Plan):
 
 
 class UnionPlan(Plan):
-    """One of several types, told apart by the kind of JSON, a tag, or their required fields."""
+    """One of several types, told apart by the kind of JSON, a tag, or their fields."""
 
     __slots__ = ("members",)
 
@@ -263,6 +301,11 @@ class UnionPlan(Plan):
         for member in self.members:
             if member.accepts(value):
                 return member.lower(value)
+        if (builtin := as_builtin(value)) is not value:
+            return self.lower(builtin)
+        objects = [member for member in self.members if member.kinds == OBJECT]
+        if isinstance(value, dict) and len(objects) == 1:
+            return objects[0].lower(value)  # Its error names the key that does not fit.
         raise Misfit(f"expected {self.label}, got {describe(value)}")
 
     def lift(self, raw: Any) -> Any:

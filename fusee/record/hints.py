@@ -14,6 +14,7 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
+import types
 import typing
 from typing import Annotated, Any, Final, ForwardRef, NamedTuple, TypeVar, get_args, get_origin
 
@@ -35,33 +36,76 @@ class Field(NamedTuple):
     factory: Any = _NO_DEFAULT
 
 
-def strip(annotation: Any) -> Any:
-    """Return what is left without Annotated, NewType, Final and type aliases."""
-    while True:
-        if get_origin(annotation) in _WRAPPERS:
-            annotation = get_args(annotation)[0]
-        elif get_origin(annotation) is typing.Unpack:
-            return Any
-        elif hasattr(annotation, "__supertype__"):
-            annotation = annotation.__supertype__
-        elif type(annotation).__name__ == "TypeAliasType":
-            annotation = annotation.__value__
-        elif type(get_origin(annotation)).__name__ == "TypeAliasType":
-            alias = get_origin(annotation)
-            annotation = alias.__value__[get_args(annotation)]
-        elif type(annotation).__name__ in _PARAMETERS:
-            return Any
-        elif isinstance(annotation, TypeVar):
-            annotation = annotation.__bound__ or Any
-        else:
-            return annotation
+def unwrap(annotation: Any) -> Any:
+    """Remove one layer of Annotated, NewType, a qualifier or an alias; else return the argument."""
+    origin = get_origin(annotation)
+    if origin in _WRAPPERS or getattr(origin, "_name", "") == "ReadOnly":
+        return get_args(annotation)[0]
+    if getattr(origin, "_name", "") == "Unpack" or type(annotation).__name__ in _PARAMETERS:
+        return Any
+    if is_alias(annotation):
+        if origin is None:
+            is_json = (annotation.__module__, annotation.__name__) == (
+                "pydantic.types",
+                "JsonValue",
+            )
+            return Any if is_json else _resolved(annotation.__value__, annotation)
+        variables = dict(zip(origin.__type_params__, get_args(annotation), strict=False))
+        return substitute(_resolved(origin.__value__, origin), variables)
+    return getattr(annotation, "__supertype__", annotation)
 
 
-def is_constrained(annotation: Any) -> bool:
-    """Return whether the annotation carries constraints of msgspec."""
-    if get_origin(annotation) is not Annotated:
-        return False
-    return any(isinstance(extra, msgspec.Meta) for extra in get_args(annotation)[1:])
+def is_alias(annotation: Any) -> bool:
+    """Return whether a `type` statement or `TypeAliasType` made the annotation."""
+    return type(get_origin(annotation) or annotation).__name__ == "TypeAliasType"
+
+
+def bound_of(variable: Any) -> Any:
+    """Return the bound of a type variable, Any if it has none."""
+    return _resolved(variable.__bound__ or Any, variable)
+
+
+def _resolved(hint: Any, owner: Any) -> Any:
+    """Resolve the quoted names in a hint, in the module that defines `owner`."""
+    holder = types.SimpleNamespace(__annotations__={"it": hint})
+    module = getattr(sys.modules.get(owner.__module__), "__dict__", {})
+    try:
+        return typing.get_type_hints(holder, module, {owner.__name__: owner}, include_extras=True)[
+            "it"
+        ]
+    except NameError:
+        return hint  # Its plan is refused, with the name.
+
+
+def metadata_of(annotation: Any) -> tuple[Any, ...]:
+    """Return the extra arguments of `Annotated`."""
+    return get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
+
+
+def is_for_pydantic(thing: Any) -> bool:
+    """Return whether a class, or an argument of `Annotated`, is one that pydantic interprets."""
+    is_its_own = type(thing).__module__.startswith("pydantic.") and not isinstance(thing, type)
+    return is_its_own or hasattr(thing, "__get_pydantic_core_schema__")
+
+
+def generic_model(cls: Any) -> Any:
+    """Return `Page` for the pydantic model `Page[Item]`, and any other class as it is."""
+    return getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+
+
+def attribute_hint(cls: Any, name: str) -> Any:
+    """Return the annotation of a field or a private attribute, Any if there is none."""
+    if is_pydantic(cls) and name in cls.model_fields:
+        return cls.model_fields[name].annotation
+    try:
+        return typing.get_type_hints(cls).get(name, Any)
+    except NameError:
+        return Any
+
+
+def is_typed_dict(cls: Any) -> bool:
+    """Return whether `cls` is a TypedDict of `typing` or of `typing_extensions`."""
+    return hasattr(cls, "__required_keys__") and isinstance(cls, type) and issubclass(cls, dict)
 
 
 def is_dataclass(cls: Any) -> bool:
@@ -112,8 +156,16 @@ def fields_of(annotation: Any) -> tuple[Field, ...]:
             Field(n, n, hints.get(n, Any), n not in defaults, defaults.get(n, _NO_DEFAULT))
             for n in cls._fields
         )
-    required = cls.__required_keys__
-    return tuple(Field(n, n, hint, n in required) for n, hint in hints.items())
+    return tuple(Field(n, n, hint, _is_required(cls, n, hint)) for n, hint in hints.items())
+
+
+def _is_required(cls: Any, key: str, hint: Any) -> bool:
+    # `__required_keys__` overlooks the qualifiers of annotations that were strings.
+    while get_origin(hint) not in (typing.Required, typing.NotRequired):
+        if is_alias(hint) or (inner := unwrap(hint)) is hint:
+            return key in cls.__required_keys__
+        hint = inner
+    return get_origin(hint) is typing.Required
 
 
 def _dataclass_field(f: dataclasses.Field[Any], hints: dict[str, Any]) -> Field:
@@ -151,7 +203,7 @@ def _class_hints(annotation: Any) -> dict[str, Any]:
     if not hasattr(cls, "__orig_bases__") or not owners:
         return hints
     # The MRO of a TypedDict is just dict: its own parameters serve all of its fields.
-    typed_dict = typing.is_typeddict(cls)
+    typed_dict = is_typed_dict(cls)
     return {
         name: substitute(hint, filled.get(cls if typed_dict else owners.get(name, cls), {}))
         for name, hint in hints.items()

@@ -11,14 +11,16 @@ euros into cents, or take the time.
 from __future__ import annotations
 
 import copy
+from functools import cached_property
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from fusee.record.containers import ARRAY, OBJECT
+from fusee.record.containers import ARRAY, OBJECT, plain_dict
+from fusee.record.exact import writes_exactly
 from fusee.record.plan import Misfit, Plan, Unfit, describe
-from fusee.record.scalars import as_array, as_object
+from fusee.record.scalars import Choice, as_array, as_object, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,7 +35,17 @@ _HOOKS = ("__post_init__", "__attrs_post_init__")
 class ObjectPlan(Plan):
     """A class with fields. `complete` is called once the plans of the fields are known."""
 
-    __slots__ = ("cls", "fields", "get", "names", "plains", "plans", "seen")
+    __slots__ = (
+        "attributes",
+        "cls",
+        "fields",
+        "get",
+        "is_rewritten",
+        "names",
+        "plains",
+        "plans",
+        "seen",
+    )
 
     def __init__(self, label: str, cls: Any) -> None:
         super().__init__(label, OBJECT)
@@ -45,6 +57,10 @@ class ObjectPlan(Plan):
         self.plains: tuple[frozenset[type], ...] = ()
         self.seen: set[tuple[type, ...]] = set()
         """Types of field values that were found plain together; saves a test per field."""
+        self.attributes: frozenset[str] | None = None
+        """The names that an instance's `__dict__` may hold; None if there is nothing to check."""
+        self.is_rewritten = False
+        """msgspec would leave out a field: it skips those of attrs that start with "_"."""
         self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
 
     def complete(self, fields: tuple[Field, ...], plans: tuple[Plan, ...]) -> None:
@@ -54,6 +70,10 @@ class ObjectPlan(Plan):
         self.names = tuple(f.name for f in fields)
         self.get = _getter(self.names)
         self.plains = tuple(plan.plain for plan in plans)
+        if self.cls.__dictoffset__ and not self.hooked:
+            self.attributes = frozenset(self.names)
+        if hasattr(self.cls, "__attrs_attrs__"):
+            self.is_rewritten = any(name.startswith("_") for name in self.names)
 
     def children(self) -> tuple[Plan, ...]:
         return self.plans
@@ -68,6 +88,15 @@ class ObjectPlan(Plan):
         """All JSON names of this class."""
         return frozenset(f.key for f in self.fields)
 
+    @property
+    def literals(self) -> dict[str, frozenset[bytes]]:
+        """The JSON values that each `Literal` field allows, which also tell classes apart."""
+        return {
+            field.key: frozenset(map(write, plan.written))
+            for field, plan in zip(self.fields, self.plans, strict=True)
+            if isinstance(plan, Choice) and (field.required or not issubclass(self.cls, dict))
+        }
+
     def accepts(self, value: Any) -> bool:
         return type(value) is self.cls
 
@@ -78,8 +107,26 @@ class ObjectPlan(Plan):
             values = self.get(value)
         except AttributeError as exc:
             raise Unfit(f"a {self.label} lacks a field: {exc}") from None
+        if self.attributes is not None and not self.attributes.issuperset(value.__dict__):
+            self._check_attributes(value)
+        if self.is_rewritten and writes_exactly():
+            lowered = self._lower_each(value, values)
+            return self._rewritten(value, values, {}) if lowered is value else lowered
         types = tuple(map(type, values))
         return value if types in self.seen else self._lower_new(value, values, types)
+
+    def _check_attributes(self, value: Any) -> None:
+        for name in value.__dict__:
+            is_cached = isinstance(getattr(self.cls, name, None), cached_property)
+            if (
+                name not in self.names
+                and not (is_cached or name.startswith("__"))
+                and writes_exactly()
+            ):
+                raise Unfit(
+                    f"the attribute {name!r} is not a field of {self.label}, so it would be lost; "
+                    "declare it as a field"
+                )
 
     def _lower_new(self, value: Any, values: tuple[Any, ...], types: tuple[type, ...]) -> Any:
         for cls, plain in zip(types, self.plains, strict=True):
@@ -109,7 +156,7 @@ class ObjectPlan(Plan):
         if isinstance(value, self.cls):
             return Misfit(
                 f"expected exactly {self.label}, got its subclass {describe(value)}; "
-                "annotate the subclass, or a union of tagged Structs"
+                "annotate the subclass, a union of subclasses, or a TypeVar bound to the base"
             )
         return self.misfit(value)
 
@@ -219,12 +266,20 @@ class TypedDictPlan(ObjectPlan):
     __slots__ = ()
 
     def accepts(self, value: Any) -> bool:
-        return isinstance(value, dict)
+        if not isinstance(value, dict):
+            return False
+        members = cast("dict[Any, Any]", value)
+        return all(
+            not isinstance(plan, Choice) or plan.accepts(members[field.name])
+            if field.name in members
+            else not field.required
+            for field, plan in zip(self.fields, self.plans, strict=True)
+        )
 
     def lower(self, value: Any) -> Any:
-        if not isinstance(value, dict):
-            raise self.misfit(value)
-        members = cast("dict[Any, Any]", value)
+        members: dict[Any, Any] = value
+        if type(value) is not dict:
+            members = plain_dict(self, value)
         out: dict[str, Any] = {}
         for name, plan, field in zip(self.names, self.plans, self.fields, strict=True):
             if name in members:
@@ -237,10 +292,13 @@ class TypedDictPlan(ObjectPlan):
         for key in members:
             if key not in out:
                 raise Misfit(f"{self.label} does not declare the key {key!r:.80}; it would be lost")
+        if list(out) != list(members) and writes_exactly():
+            return {key: out[key] for key in members}
         return out
 
-    def _build(self, values: dict[str, Any]) -> Any:
-        return values
+    def lift(self, raw: Any) -> Any:
+        values = self._lift_fields(raw)
+        return {key: values[key] for key in as_object(raw, self.label) if key in values}
 
 
 def _copy_of(item: Any) -> Any:

@@ -11,7 +11,7 @@ direct path. The rules for every type are in docs/internals/payloads.md.
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
@@ -19,14 +19,19 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record import schema
+from fusee.record.converters import Converter, add_converter
+from fusee.record.exact import EXACT_MARK, MARK, plain_payload
 from fusee.record.hints import label as label_of
 from fusee.record.plan import Plan, Unfit, reachable
 from fusee.record.recorded import repr_of, text_of
-from fusee.record.scalars import write
-from fusee.record.tags import MARK
+from fusee.record.scalars import SCALAR_PLANS, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    _Read = Callable[[bytes | memoryview], Any]
+
+T = TypeVar("T")
 
 _read_plain = msgspec.json.Decoder().decode
 
@@ -48,8 +53,9 @@ class Codec:
         self.where = where
         self.encode = _encoder(plan, where, limit)
         read = _reader(annotation, plan)
-        self.decode = _decoder(read, plan, self.label, where)
-        self.roundtrip = _roundtripper(read, plan, where, limit)
+        read_exact = _exact_reader(read, plan)
+        self.decode = _decoder(read, read_exact, plan, self.label, where)
+        self.roundtrip = _roundtripper(read, read_exact, plan, where, limit)
 
     def __repr__(self) -> str:
         return f"<Codec of {self.label} for {self.where}>"
@@ -105,6 +111,44 @@ def register_classes(annotation: Any, *, where: str) -> None:
         raise EncodeError(f"{where}: {unfit}") from unfit
 
 
+def register_type(
+    cls: type[T],
+    *,
+    encode: Callable[[T], Any],
+    decode: Callable[[Any], T],
+    stored_as: Any = Any,
+) -> None:
+    """Tell Fusee how to store instances of a class.
+
+        fusee.register_type(Fraction, encode=str, decode=Fraction, stored_as=str)
+
+    The class then works in annotations, in values without annotation and in the attributes of
+    exceptions. Register it when its module is imported, before any workflow that uses it is
+    defined, and in every process that reads the values. Subclasses are not covered.
+
+    Args:
+        cls: The class. A second call for the same class replaces the first.
+        encode: Returns a storable value for an instance.
+        decode: Returns an instance for such a value. It also runs on every replay, so it must be
+            deterministic, and it must keep reading what older versions of `encode` returned.
+        stored_as: The type that `encode` returns, as an annotation.
+
+    Raises:
+        TypeError: If `cls` is not a class or is a built-in type that Fusee stores itself, or if
+            `encode` or `decode` is not callable.
+        EncodeError: If values of `stored_as` cannot be stored.
+    """
+    given: Any = cls
+    if not isinstance(given, type) or not callable(encode) or not callable(decode):
+        raise TypeError("register_type takes a class, and functions for `encode` and `decode`")
+    if cls in SCALAR_PLANS or cls in (object, list, tuple, dict, set, frozenset):
+        raise TypeError(f"Fusee stores {cls.__name__} itself; register a subclass or a wrapper")
+    where = f"stored_as of {cls.__qualname__}"
+    add_converter(Converter(cls, encode, decode, codec_for(stored_as, where=where).plan))
+    forget_codecs()
+    register_classes(cls, where=where)
+
+
 # ---------------------------------------------------------------- the three functions
 
 
@@ -129,7 +173,7 @@ def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
     return encode
 
 
-def _reader(annotation: Any, plan: Plan) -> Callable[[bytes | memoryview], Any]:
+def _reader(annotation: Any, plan: Plan) -> _Read:
     decoder = schema.decoder_of(annotation, plan)
     if decoder is None:
         return lambda data: plan.lift(_read_plain(data))
@@ -149,13 +193,23 @@ def _reader(annotation: Any, plan: Plan) -> Callable[[bytes | memoryview], Any]:
     return read
 
 
-def _decoder(
-    read: Callable[[bytes | memoryview], Any], plan: Plan, label: str, where: str
-) -> Callable[[bytes | memoryview], Any]:
+def _exact_reader(read: _Read, plan: Plan) -> _Read:
+    """Return the reader of payloads that hold `exact` tags, which msgspec does not understand."""
+    is_constrained = any(node.constrained for node in reachable(plan))
+
+    def read_exact(data: bytes | memoryview) -> Any:
+        if is_constrained and MARK not in (plain := plain_payload(bytes(data))):
+            read(plain)
+        return plan.lift(_read_plain(data))
+
+    return read_exact
+
+
+def _decoder(read: _Read, read_exact: _Read, plan: Plan, label: str, where: str) -> _Read:
     def decode(data: bytes | memoryview) -> Any:
         """Return the value of a payload."""
         try:
-            return read(data or b"null")
+            return read_exact(data) if EXACT_MARK in bytes(data) else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             raise _decode_error(exc, data, plan, label, where) from exc
@@ -164,7 +218,7 @@ def _decoder(
 
 
 def _roundtripper(
-    read: Callable[[bytes | memoryview], Any], plan: Plan, where: str, limit: int
+    read: _Read, read_exact: _Read, plan: Plan, where: str, limit: int
 ) -> Callable[[Any], tuple[bytes, Any]]:
     plain, lower = plan.plain, plan.lower
 
@@ -182,7 +236,7 @@ def _roundtripper(
         if immutable:
             return data, value
         try:
-            return data, read(data or b"null")
+            return data, read_exact(data) if EXACT_MARK in data else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             if isinstance(exc, MemoryError):

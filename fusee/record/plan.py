@@ -47,7 +47,7 @@ class Misfit(Unfit):
 class Plan:
     """How one annotation is stored. Subclasses are the kinds of annotation."""
 
-    __slots__ = ("hooked", "kinds", "label", "native", "open", "plain")
+    __slots__ = ("constrained", "hooked", "kinds", "label", "native", "open", "plain")
 
     def __init__(
         self,
@@ -64,6 +64,8 @@ class Plan:
         """msgspec's decoder reads this type by itself, or through our hook."""
         self.open = False
         """The JSON may hold type tags, which only `lift` understands."""
+        self.constrained = False
+        """The annotation has constraints, which only msgspec's decoder checks."""
         self.hooked = False
         """The class has a hook that runs again when a value is read; `lift` undoes what it does."""
 
@@ -118,6 +120,13 @@ _FIXES: tuple[tuple[type | tuple[type, ...], str], ...] = (
     (complex, "a complex number; return two floats"),
     (range, "a range; return a list"),
 )
+_LIBRARY_FIXES = {
+    "django.utils.functional:Promise": "a lazy string of Django; call str() on it",
+    "django.utils.functional:LazyObject": "a lazy object of Django; pass the data you need from it",
+    "django.db.models.base:Model": "a Django model; pass its primary key, or a dataclass",
+    "django.db.models.query:QuerySet": "a QuerySet; return list(queryset.values(...))",
+    "numpy:ndarray": "a numpy array; return .tolist(), or use fusee.register_type",
+}
 _CONTEXT = "fusee.sdk.context"
 CONTEXT_STAYS = "the workflow's ctx, which no step can use; hand over values"
 _LOCKS = ("_thread", "threading", "_multiprocessing", "multiprocessing.synchronize")
@@ -125,6 +134,9 @@ _LOCKS = ("_thread", "threading", "_multiprocessing", "multiprocessing.synchroni
 
 def usual_fix(value: Any) -> str | None:
     """Return what a value is and what to do instead, for what is often returned by mistake."""
+    for base in class_of(value).__mro__:
+        if class_name(base) in _LIBRARY_FIXES:
+            return _LIBRARY_FIXES[class_name(base)]
     for cls, text in _FIXES:
         if isinstance(value, cls):
             return text

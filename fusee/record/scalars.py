@@ -1,8 +1,8 @@
 """Plans of values without parts: numbers, text, times, enums, paths, addresses.
 
-The annotation says what comes back: an IntEnum in an `int`, or a subclass of `str` in a
-`str`, is stored as the plain value it equals. Whatever would not come back equal is
-refused here, before anything is written.
+The annotation says what comes back: an IntEnum in an `int`, or a numpy scalar in a `float`, is
+stored as the plain value that it equals. A value that would lose data on the way is refused here,
+before anything is written.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ from uuid import UUID
 
 import msgspec
 
-from fusee.record.plan import NOTHING, Misfit, Plan, Unfit, class_of
+from fusee.record.converters import SAFE_STRINGS, from_numpy, restore_safe_string
+from fusee.record.exact import split_details, with_details, writes_exactly
+from fusee.record.plan import NOTHING, Misfit, Plan, Unfit, class_name, class_of, describe
+from fusee.record.zones import restore_zone, zone_details
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -55,6 +58,22 @@ write = msgspec.json.Encoder(enc_hook=_write_text_form).encode
 """Return the JSON of a lowered value."""
 
 
+def as_builtin(value: Any) -> Any:
+    """Return a numpy scalar as its builtin value, from format level 3 on; else `value` itself."""
+    plain = from_numpy(value)
+    return value if plain is value or not writes_exactly() else plain
+
+
+def check_no_attributes(value: Any, label: str) -> None:
+    """Refuse an instance of a builtin's subclass whose attributes the builtin would lose."""
+    names = [name for name in getattr(value, "__dict__", ()) if not name.startswith("_")]
+    if names and not isinstance(value, Enum) and writes_exactly():
+        raise Unfit(
+            f"a {describe(value)} would come back as a plain {label}, without its attribute "
+            f"{names[0]!r}; convert it first, or annotate its class and use fusee.register_type"
+        )
+
+
 class Scalar(Plan):
     """A type whose every value survives; subclasses of it are stored as the value they equal."""
 
@@ -71,15 +90,33 @@ class Scalar(Plan):
     def lower(self, value: Any) -> Any:
         if type(value) is self.base:
             return value
+        value = as_builtin(value)
         if not self.accepts(value):
             raise self.misfit(value)
         plain = self.plainly(value)
         if plain != value:
             raise Unfit(f"a {type(value).__qualname__} would come back as another {self.label}")
+        check_no_attributes(value, self.label)
+        name = class_name(class_of(value))
+        if name in SAFE_STRINGS and writes_exactly():
+            return with_details(plain, {"text": name})
         return plain
 
     def lift(self, raw: Any) -> Any:
-        return convert(raw, self.base, self.label)
+        if type(raw) is self.base:
+            return raw
+        plain, details = split_details(raw)
+        try:
+            value: Any = msgspec.convert(plain, self.base)
+        except msgspec.ValidationError as exc:
+            raise Unfit(f"expected {self.label}, got {kind_of(raw)}: {exc}") from None
+        if not details:
+            return value
+        if self.base is datetime:
+            return restore_zone(value, details)
+        if self.base is time:
+            return value.replace(fold=details.get("fold", 0))
+        return restore_safe_string(value, details["text"]) if "text" in details else value
 
 
 class NoneScalar(Scalar):
@@ -117,8 +154,11 @@ class FloatScalar(Scalar):
         return isinstance(value, (float, int)) and not isinstance(value, bool)
 
     def lower(self, value: Any) -> Any:
-        if not self.accepts(value):
-            raise self.misfit(value)
+        if type(value) is not float:
+            value = as_builtin(value)
+            if not self.accepts(value):
+                raise self.misfit(value)
+            check_no_attributes(value, self.label)
         number = exact_float(value)
         if not math.isfinite(number):
             raise Unfit(NOT_FINITE)
@@ -151,7 +191,7 @@ class DateScalar(Scalar):
 
 
 class DateTimeScalar(Scalar):
-    """Aware datetimes. The offset of the moment is kept, the name of the zone is not."""
+    """Aware datetimes. Below format level 3 only the offset is stored, not the zone."""
 
     __slots__ = ()
 
@@ -166,14 +206,18 @@ class DateTimeScalar(Scalar):
         if offset is None:
             raise Unfit(NAIVE)
         if type(value) is not datetime:
+            check_no_attributes(value, self.label)
             value = self._plain(value)
+        if value.tzinfo is UTC and not value.fold:
+            return value
+        details = zone_details(value) if writes_exactly() else None
         if offset.seconds % 60 or offset.microseconds:
             # RFC 3339 has whole minutes; msgspec would cut the rest and move the instant.
             try:
-                return value.astimezone(UTC)
+                value = value.astimezone(UTC)
             except OverflowError:
                 raise Unfit("the datetime has no UTC form in years 1 to 9999") from None
-        return value
+        return with_details(value, details) if details else value
 
     @staticmethod
     def _plain(value: datetime) -> datetime:
@@ -212,7 +256,7 @@ class TimeScalar(Scalar):
                     "the zone of a time is lost without its date; "
                     "store the zone's name beside a naive time"
                 )
-        return value
+        return with_details(value, {"fold": 1}) if value.fold and writes_exactly() else value
 
 
 class TextForm(Plan):
@@ -221,10 +265,8 @@ class TextForm(Plan):
     __slots__ = ("base",)
 
     def __init__(self, base: type) -> None:
-        plain = (base,) if base in IP_CLASSES else (PurePosixPath, PureWindowsPath, type(Path()))
-        super().__init__(
-            base.__name__, TEXT, frozenset(cls for cls in plain if issubclass(cls, base))
-        )
+        read_as = base if base in IP_CLASSES else type(base())
+        super().__init__(base.__name__, TEXT, frozenset((read_as,)))
         self.base = base
 
     def accepts(self, value: Any) -> bool:
@@ -236,10 +278,14 @@ class TextForm(Plan):
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
             raise self.misfit(value)
-        return str(value) if type(value) not in self.plain else value
+        if type(value) in self.plain:
+            return value
+        if self.base(str(value)) != value and writes_exactly():
+            raise Unfit(f"a {describe(value)} would come back as another path; annotate its class")
+        return str(value)
 
     def lift(self, raw: Any) -> Any:
-        return read_text_form(self.base, raw)
+        return read_text_form(self.base, split_details(raw)[0])
 
 
 def read_text_form(base: Any, raw: Any) -> Any:
@@ -253,14 +299,20 @@ def read_text_form(base: Any, raw: Any) -> Any:
 
 
 class Choice(Plan):
-    """A Literal."""
+    """A Literal. `written` holds the JSON value of each choice: for an enum member, its value."""
 
-    __slots__ = ("values",)
+    __slots__ = ("values", "written")
 
     def __init__(self, values: tuple[Any, ...]) -> None:
-        kinds = frozenset(kind_of(value) for value in values)
-        super().__init__(f"Literal[{', '.join(map(repr, values))}]", kinds)
+        label = f"Literal[{', '.join(map(repr, values))}]"
         self.values = values
+        self.written = tuple(v.value if isinstance(v, Enum) else v for v in values)
+        if not all(type(value) in (str, int, bool, type(None)) for value in self.written):
+            raise Unfit(f"{label} may hold only str, int, bool, None and enum members of those")
+        if len({*map(write, self.written)}) < len(values):
+            raise Unfit(f"{label} is ambiguous: two of its values look alike in JSON")
+        is_native = not any(isinstance(value, Enum) for value in values)
+        super().__init__(label, frozenset(map(kind_of, self.written)), native=is_native)
 
     def accepts(self, value: Any) -> bool:
         return any(type(value) is type(v) and value == v for v in self.values)
@@ -273,9 +325,10 @@ class Choice(Plan):
         raise self.misfit(value)
 
     def lift(self, raw: Any) -> Any:
-        if not self.accepts(raw):
-            raise Unfit(f"expected {self.label}, got {raw!r:.80}")
-        return raw
+        for value, written in zip(self.values, self.written, strict=True):
+            if type(raw) is type(written) and raw == written:
+                return value
+        raise Unfit(f"expected {self.label}, got {raw!r:.80}")
 
 
 class EnumScalar(Plan):
@@ -305,14 +358,6 @@ class EnumScalar(Plan):
             raise Unfit(f"{raw!r:.80} is not a value of enum {self.label}") from None
 
 
-def convert(raw: Any, cls: Any, label: str) -> Any:
-    """Return the plain JSON value `raw` as `cls`, by msgspec's rules. Raises `Unfit`."""
-    try:
-        return msgspec.convert(raw, cls)
-    except msgspec.ValidationError as exc:
-        raise Unfit(f"expected {label}, got {kind_of(raw)}: {exc}") from None
-
-
 _KINDS: dict[type, str] = {
     type(None): "null",
     bool: "bool",
@@ -326,11 +371,12 @@ _KINDS: dict[type, str] = {
 
 def kind_of(raw: Any) -> str:
     """Return which kind of JSON a plain value is."""
-    return _KINDS.get(class_of(raw), "object")
+    return _KINDS.get(class_of(split_details(raw)[0]), "object")
 
 
 def as_array(raw: Any, label: str) -> list[Any]:
     """Return the JSON array. Raises `Misfit` if it is something else."""
+    raw = split_details(raw)[0]
     if type(raw) is not list:
         raise Misfit(f"expected {label}, got {kind_of(raw)}")
     return cast("list[Any]", raw)
@@ -338,6 +384,7 @@ def as_array(raw: Any, label: str) -> list[Any]:
 
 def as_object(raw: Any, label: str) -> dict[str, Any]:
     """Return the JSON object. Raises `Misfit` if it is something else."""
+    raw = split_details(raw)[0]
     if type(raw) is not dict:
         raise Misfit(f"expected {label}, got {kind_of(raw)}")
     return cast("dict[str, Any]", raw)

@@ -21,15 +21,16 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from fusee.record.converters import SAFE_STRINGS
+from fusee.record.exact import KEY, split_details, writes_exactly
+from fusee.record.main_module import find_recorded
 from fusee.record.plan import SCALARS, Plan, Unfit, class_name, class_of, describe, usual_fix
-from fusee.record.scalars import IP_CLASSES, NOT_FINITE, SCALAR_PLANS, as_array, as_object, write
+from fusee.record.scalars import IP_CLASSES, NOT_FINITE, SCALAR_PLANS, as_array, as_builtin, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-KEY = "$fusee"
-MARK = b'"$fusee"'
-"""What the bytes of a payload with tags contain."""
+__all__ = ["ALL_KINDS", "ANY", "KEY", "AnyPlan", "know"]
 
 ALL_KINDS: frozenset[str] = frozenset(("null", "bool", "int", "float", "str", "array", "object"))
 _SCALAR_NAMES: dict[type, str] = {
@@ -122,6 +123,10 @@ class AnyPlan(Plan):
         name = class_name(class_of(value))
         plan = _known.get(name)
         if plan is None or not plan.accepts(value):
+            if (builtin := as_builtin(value)) is not value:
+                return self.lower(builtin)
+            if name in SAFE_STRINGS and writes_exactly():
+                return SCALAR_PLANS[str].lower(value)
             fix = usual_fix(value)
             raise Unfit(
                 f"it is {fix}"
@@ -146,14 +151,17 @@ class AnyPlan(Plan):
     def _lift_object(self, members: dict[str, Any]) -> Any:
         if KEY not in members:
             return self._lift_members(members)
+        plain, details = split_details(members)
+        if details is not None:  # written as a safe string, or with an annotation
+            return SCALAR_PLANS[str].lift(members) if "text" in details else self._lift_plain(plain)
         tag = as_array(members[KEY], "a tag")
         if len(members) != 1 or len(tag) < 2 or type(tag[0]) is not str:
             raise Unfit(f"an object with the key {KEY!r} is not a tag")
         name, body = tag[0], tag[1]
         if name == "object" and len(tag) == 3:
             return self._lift_class(body, tag[2])
-        if name == "dict":
-            return self._lift_members(as_object(body, "a dict"))
+        if name == "dict" and isinstance(body, dict):
+            return self._lift_plain(body)
         if name in _SCALARS_BY_NAME:
             return SCALAR_PLANS[_SCALARS_BY_NAME[name]].lift(body)
         if name in _ARRAYS_BY_NAME:
@@ -163,8 +171,12 @@ class AnyPlan(Plan):
                 raise Unfit(f"a {name} cannot hold these items: {exc}") from None
         raise Unfit(f"the tag {name!r:.80} is not known; a newer version may have written it")
 
+    def _lift_plain(self, plain: Any) -> Any:
+        is_object = isinstance(plain, dict)
+        return self._lift_members(plain) if is_object else self.lift(plain)
+
     def _lift_class(self, name: Any, body: Any) -> Any:
-        plan = _known.get(name) if type(name) is str else None
+        plan = find_recorded(name, _known.get) if type(name) is str else None
         if plan is None:
             raise Unfit(
                 f"the class {name!r:.80} is not in any annotation of a registered workflow or "
