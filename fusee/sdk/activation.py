@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from fusee.base.errors import CodeError, DecodeError, FuseeError, ReadOnlyViolation
-from fusee.base.format_levels import call_at_level
+from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
@@ -23,6 +23,7 @@ from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import encode_failure
 from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
+from fusee.record.main_module import replayed_module
 from fusee.sdk import continuation
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.draws import Draws
@@ -50,6 +51,7 @@ VALUE = Outcome.VALUE
 PARKED = -1
 """Instead of a position: the operation of a run that leaves memory."""
 STEP = OpKind.STEP
+_RUN_SEMANTICS = FormatLevel.RUN_SEMANTICS
 _RETURNED = Called("returned", "")
 
 
@@ -200,6 +202,7 @@ class Activation:
 
     def _arrive(self, op: AnyOp, arrival: Arrival) -> bool:
         """Settle an operation from its record; False when the record does not fit the code."""
+        token = replayed_module.set(self._workflow.__module__)
         try:
             op.arrive(arrival)
         except DecodeError as error:
@@ -208,6 +211,8 @@ class Activation:
                 f"longer fits: {error}"
             )
             return False
+        finally:
+            replayed_module.reset(token)
         return True
 
     def _after_turn(self) -> None:
@@ -317,7 +322,8 @@ class Activation:
     ) -> Op[Any]:
         """Number a step; it runs when the engine opens its gate."""
         if name is None:
-            name = options.name or spec.name
+            is_legacy = self.format_level < _RUN_SEMANTICS
+            name = options.name or (spec.legacy_name if is_legacy else spec.name)
         data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
         if options is NO_OPTIONS:
             read_only = spec.read_only

@@ -259,7 +259,9 @@ class StepOp(Op[T]):
         if recorded is None or recorded == given:
             return
         with suppress(DecodeError):  # The function itself may take others now.
-            self.args, self.kwargs = self.spec.signature.decode_call(recorded)
+            signature = self.spec.signature
+            layout = signature.layout(self.args, self.kwargs)
+            self.args, self.kwargs = signature.decode_step_call(recorded, layout)
             self.given = given
 
 

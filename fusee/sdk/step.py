@@ -11,20 +11,21 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable
-from typing import Any, TypeVar, overload
+from types import FunctionType, MethodType
+from typing import Any, TypeVar, cast, overload
 
 import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
 from fusee.record.payload import Codec
-from fusee.record.signature import CallSignature
+from fusee.record.signature import CallSignature, layers_of, name_of, step_signature
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-_OPTIONS = "__fusee_step__"
-_PROCESS = "__fusee_process__"
+_DECLARATION = "__fusee_step__"
+_BOUND_SIGNATURE = "__fusee_bound_signature__"
 SPEC = "__fusee_spec__"
 
 
@@ -47,6 +48,15 @@ class StepOptions(msgspec.Struct, frozen=True):
 
 
 NO_OPTIONS = StepOptions()
+
+
+class _Declaration(msgspec.Struct, frozen=True):
+    """What `@step(...)` has fixed for a callable."""
+
+    options: StepOptions = NO_OPTIONS
+    in_process: bool = False
+    is_legacy: bool = True
+    """False if it stands above `@staticmethod` or `@classmethod`; see `StepSpec.legacy_name`."""
 
 
 def make_options(
@@ -95,6 +105,10 @@ def step(
     durable, and again with other inputs after a crash. process: run the function in a worker
     process, so that its computing does not slow the engine. It must be a plain `def` at the top
     level of a module; anything else raises `TypeError`.
+
+    The decorator may stand above or below other decorators, `@staticmethod` and `@classmethod`. For
+    a callable that takes no attributes, such as a bound method or a builtin, it returns a
+    `functools.partial` that carries the options.
     """
     if type(process) is not bool:
         raise TypeError(
@@ -103,13 +117,21 @@ def step(
     options = make_options(name, retry, timeout, read_only)
 
     def fix(target: F) -> F:
-        if not callable(target):
+        # A class hands out the function inside these two, so that must carry the options.
+        is_descriptor = isinstance(target, (staticmethod, classmethod))
+        function: Any = cast("Any", target).__func__ if is_descriptor else target
+        if not callable(function):
             raise TypeError(f"@step decorates a function, not {target!r}")
         if process:
-            _check_importable(target)
-        setattr(target, _OPTIONS, options)
-        setattr(target, _PROCESS, process)
-        return target
+            _check_importable(function)
+        declaration = _Declaration(options, process, is_legacy=not is_descriptor)
+        try:
+            setattr(function, _DECLARATION, declaration)
+        except (AttributeError, TypeError, ValueError):  # ValueError: a frozen pydantic model
+            return fix(cast("F", functools.partial(target)))
+        with contextlib.suppress(AttributeError, TypeError, ValueError):
+            delattr(function, SPEC)  # It was built from the earlier options.
+        return cast("F", target)
 
     return fix if fn is None else fix(fn)
 
@@ -148,6 +170,7 @@ class StepSpec:
         "fn",
         "in_process",
         "is_async",
+        "legacy_name",
         "name",
         "read_only",
         "result",
@@ -158,20 +181,70 @@ class StepSpec:
 
     def __init__(self, fn: Callable[..., Any]) -> None:
         self.fn = fn
-        self.name = check_name(name_of(fn), what="step name")
+        own_name = check_name(name_of(fn), what="step name")
         self.is_async = _is_async(fn)
-        self.in_process: bool = getattr(_innermost(fn), _PROCESS, False)
+        declared = _resolve_declaration(fn)
+        options = declared.options
+        self.in_process = declared.in_process
         """Whether the function runs in a worker process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
-        options: StepOptions = getattr(_innermost(fn), _OPTIONS, NO_OPTIONS)
-        if options.name is not None:
-            self.name = options.name
+        self.name = options.name or own_name
+        inner = _declaration_of(_innermost(fn)) or _Declaration()
+        self.legacy_name = (inner.options.name if inner.is_legacy else None) or own_name
+        """The name in runs that were started below format level 3. Those ignore a `name=` on a
+        partial, on `__call__` and above `@staticmethod`, and their replay compares names."""
         self.retry = options.retry
         self.timeout_s = options.timeout_s
         self.read_only = bool(options.read_only)
-        self.signature = CallSignature(fn, skip_first=False)
+        self.signature = _signature_of(fn)
         self.result: Codec = self.signature.result_codec
+
+    def __reduce__(self) -> tuple[type[None], tuple[()]]:
+        """Pickle and copy as None: a partial or a wrapper that caches its spec stays picklable."""
+        return type(None), ()
+
+
+def _declaration_of(fn: Any) -> _Declaration | None:
+    found = getattr(fn, _DECLARATION, None)
+    return found if isinstance(found, _Declaration) else None  # A proxy has every attribute.
+
+
+def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
+    """Return the outermost declaration. That of a partial adds to the one of its function."""
+    options, in_process = NO_OPTIONS, False
+    for layer in layers_of(fn):
+        if (declared := _declaration_of(layer)) is not None:
+            options, in_process = options.over(declared.options), in_process or declared.in_process
+            if not isinstance(layer, functools.partial):
+                break
+    return _Declaration(options, in_process)
+
+
+def _is_plain_object(fn: Any) -> bool:
+    """Whether a callable is an object of the application, on which nothing may be cached."""
+    return not (
+        isinstance(fn, (FunctionType, MethodType, functools.partial, type))
+        or hasattr(fn, "__wrapped__")
+    )
+
+
+def _signature_of(fn: Callable[..., Any]) -> CallSignature:
+    """Return a step's signature. Bound methods and callable objects share that of their class."""
+    function: Any = None
+    if isinstance(fn, MethodType):
+        function = fn.__func__
+    elif _is_plain_object(fn) and not hasattr(fn, "__signature__"):
+        function = type(fn).__call__
+    if not isinstance(function, FunctionType):
+        return step_signature(fn)
+    # `functools.wraps` copies the attribute to wrappers, and subclasses inherit `__call__`.
+    key = (function, name_of(fn))
+    cached: tuple[object, CallSignature] | None = getattr(function, _BOUND_SIGNATURE, None)
+    if cached is None or cached[0] != key:
+        cached = (key, step_signature(fn))
+        setattr(function, _BOUND_SIGNATURE, cached)
+    return cached[1]
 
 
 def spec_of(fn: Callable[..., Any]) -> StepSpec:
@@ -185,9 +258,10 @@ def spec_of(fn: Callable[..., Any]) -> StepSpec:
         raise TypeError(f"a step is a function, not {fn!r}: call ctx.step(fn, *args)")
     _check_no_workflow(fn)
     spec = StepSpec(fn)
-    # Bound methods and builtins take no attributes; theirs is built at each call.
-    with contextlib.suppress(AttributeError):
-        setattr(fn, SPEC, spec)
+    # For callable objects, bound methods and builtins it is built at each call.
+    if not _is_plain_object(fn):
+        with contextlib.suppress(AttributeError, TypeError):
+            setattr(fn, SPEC, spec)
     return spec
 
 
@@ -207,17 +281,6 @@ def _innermost(fn: Callable[..., Any]) -> Callable[..., Any]:
     return fn
 
 
-def name_of(fn: Callable[..., Any]) -> str:
-    """Return a step's name: the qualified name of the function, or of the class of an object."""
-    inner = _innermost(fn)
-    name = getattr(inner, "__qualname__", None)
-    if not isinstance(name, str):
-        name = type(inner).__qualname__
-    return name
-
-
 def _is_async(fn: Callable[..., Any]) -> bool:
     inner = _innermost(fn)
-    return inspect.iscoroutinefunction(inner) or inspect.iscoroutinefunction(
-        getattr(inner, "__call__", None)  # noqa: B004 - its kind is asked, not whether it is there
-    )
+    return inspect.iscoroutinefunction(inner) or inspect.iscoroutinefunction(type(inner).__call__)

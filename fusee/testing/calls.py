@@ -123,7 +123,8 @@ class _Arrived:
         self.payload = theirs.signature.encode_call(args, kwargs)
         self._is_foreign = self._modules is not None and theirs.fn is not self._ours.fn
         if self._is_foreign:
-            args, kwargs = self._ours.signature.decode_call(self.payload)
+            layout = theirs.signature.layout(args, kwargs)
+            args, kwargs = self._ours.signature.decode_step_call(self.payload, layout)
         self._given = args, kwargs
         args, kwargs = tuple(map(as_now, args)), {k: as_now(v) for k, v in kwargs.items()}
         step = self.step

@@ -16,7 +16,7 @@ from difflib import get_close_matches
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.sdk.step import name_of
+from fusee.record.signature import name_of
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.sdk.step import name_of
+from fusee.record.signature import name_of
 from fusee.testing.verdicts import is_verdict, takes
 
 if TYPE_CHECKING:

@@ -194,19 +194,19 @@ def test_the_limit_counts_the_arguments_together():
     assert (caught.value.size, caught.value.limit) == (101, 100)
 
 
-def test_an_annotation_that_cannot_be_resolved_is_named_at_registration():
+def test_an_annotation_that_cannot_be_resolved_is_named():
     def bad(order: "Unknown") -> None: ...
     def worse() -> "Unknown": ...
 
     with pytest.raises(EncodeError, match=r"step '.*bad'.*Unknown.*parameter 'order'"):
-        CallSignature(bad, skip_first=False)
+        CallSignature(bad, skip_first=False).snapshot_call((1,), {})
     with pytest.raises(EncodeError, match=r"Unknown.*the result"):
         CallSignature(worse, skip_first=False)
 
     def locks(lock: functools.cached_property) -> None: ...
 
     with pytest.raises(EncodeError, match="argument 'lock' of step"):
-        CallSignature(locks, skip_first=False)
+        CallSignature(locks, skip_first=False).snapshot_call((1,), {})
 
 
 def test_the_result_codec_is_of_what_awaiting_gives():
