@@ -1,9 +1,8 @@
-"""Exceptions as bytes: class by name, message, args, attributes, notes, causes, traceback.
+"""Records an exception as bytes: its class, message, arguments, attributes, causes and traceback.
 
-Nothing is pickled and no constructor runs on the way back, so keyword-only constructors
-and formatted messages survive. Encoding never fails and never hides the error it is
-about: what cannot be stored becomes its repr in place, what is too long is cut with a
-note. `fusee.record.rebuild` is the way back.
+Nothing is pickled. Encoding never fails and never hides the error that it records: a value that
+cannot be stored is replaced by a snapshot, and a long text is cut with a note.
+`fusee.record.rebuild` reads the bytes back.
 """
 
 from __future__ import annotations
@@ -14,26 +13,34 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.base.errors import DecodeError, StepCancelled, StepFailed
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import (
     ERROR_CHAIN_MAX,
     ERROR_TEXT_BYTES_MAX,
     MIB,
     TRACEBACK_BYTES_MAX,
 )
+from fusee.record.converters import converter_for
+from fusee.record.credentials import Redactor, mask_text
+from fusee.record.failure_libraries import adjust_state, validation_details
+from fusee.record.failure_values import ValueWriter
 from fusee.record.plan import class_of
 from fusee.record.rebuild import decode_failure, is_error
 from fusee.record.recorded import (
+    EXACT_VERSION,
     FAILURE_TAG,
     TEXT_MARK,
     TRACEBACK_MARK,
     Recorded,
     cut,
+    is_attribute_name,
     is_builtin,
     members_of,
     name_of_class,
     repr_of,
     text_of,
 )
+from fusee.record.runtime_classes import TEXT_ATTRIBUTE, is_made_at_run_time, recorded_bases
 from fusee.record.scalars import write
 from fusee.record.tags import ANY, KEY
 
@@ -43,9 +50,11 @@ if TYPE_CHECKING:
 __all__ = ["decode_failure", "describe_failure", "encode_failure", "is_error"]
 
 _BYTES_MAX = 1 * MIB
-"""After this many bytes the texts of one failure are cut to `_SHORT`."""
+"""After this many bytes, version 1 cuts the texts of a failure to `_SHORT`."""
 _SHORT = 256
 _EXCEPTIONS_MAX = 100
+_EXACT_EXCEPTIONS_MAX = 1000
+_NESTING_MAX = 32
 _ITEMS_MAX = 100
 _FRAMES_MAX = 100
 _CANCELLED = "asyncio.exceptions:CancelledError"
@@ -64,9 +73,16 @@ _read_summary = msgspec.json.Decoder(_Summary).decode
 def encode_failure(exc: BaseException) -> bytes:
     """Return the recorded form of an exception. Never raises."""
     try:
-        return write(_Recorder().record(_as_error(exc), 0))
+        error = _as_error(exc)
+        if write_level() < FormatLevel.EXACT_FAILURES:
+            return write(_Version1Recorder().record(error, 0))
+        redactor = Redactor()
+        recorded = _ExactRecorder(redactor).record(error)
+        if redactor.secrets:  # They may also stand in texts that were written before they were met.
+            recorded = _ExactRecorder(redactor).record(error)
+        return write(recorded)
     except BaseException as bad:
-        text = f"{text_of(exc)} (not recorded in full: {type(bad).__name__})"
+        text = f"{mask_text(text_of(exc))} (not recorded in full: {type(bad).__name__})"
         return write(Recorded(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX)))
 
 
@@ -99,8 +115,96 @@ def _as_error(exc: BaseException) -> BaseException:
     return error.with_traceback(exc.__traceback__)
 
 
-class _Recorder:
-    """Records one exception and all it refers to, within bounds."""
+class _ExactRecorder:
+    """Records an exception and all that it refers to, in `EXACT_VERSION` of the form.
+
+    It goes breadth first, so the outer exceptions get the room when a failure is too large.
+    """
+
+    def __init__(self, redactor: Redactor) -> None:
+        self._values = ValueWriter(redactor, self._number_of)
+        self._numbers: dict[int, int] = {}
+        self._queue: list[tuple[BaseException, int, int]] = []
+        """Each exception, with how many references and how many causes lead to it."""
+        self._depth = self._chain = 0
+
+    def record(self, error: BaseException) -> Recorded:
+        """Return the form of `error`."""
+        self._number_of(error)
+        nodes: list[Recorded] = []
+        for exc, depth, chain in self._queue:  # The queue grows during the loop.
+            self._depth, self._chain = depth, chain
+            nodes.append(self._node(exc))
+        first, *first.related = nodes
+        first.version = EXACT_VERSION
+        return first
+
+    def _number_of(self, exc: BaseException, chain: int = 0) -> int:
+        """Return the number of an exception, and queue it if it is new; 0 if there is no room."""
+        if id(exc) not in self._numbers:
+            is_too_deep = self._depth >= _NESTING_MAX or chain >= ERROR_CHAIN_MAX
+            if is_too_deep or len(self._queue) >= _EXACT_EXCEPTIONS_MAX or self._values.is_full:
+                return 0
+            self._queue.append((exc, self._depth + 1, chain))
+            self._numbers[id(exc)] = len(self._queue)
+        return self._numbers[id(exc)]
+
+    def _reference(self, exc: BaseException, chain: int = 0) -> Recorded | None:
+        number = self._number_of(exc, chain)
+        return Recorded(same_as=number) if number else None
+
+    def _node(self, exc: BaseException) -> Recorded:
+        cls, values = class_of(exc), self._values
+        notes, old_traceback, old_text = _notes_of(exc)
+        bases = recorded_bases(cls)
+        node = Recorded(
+            type=name_of_class(cls),
+            text=values.text(old_text or text_of(exc)),
+            number=self._numbers[id(exc)],
+            bases=_bases_of(cls) if bases is None else bases,
+            suppress=exc.__suppress_context__,
+            run_time_class=bases is not None or is_made_at_run_time(cls),
+        )
+        if isinstance(exc, BaseExceptionGroup):
+            self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
+        if values.is_full:
+            node.notes.append("The details of this error were left out: the failure is too large")
+            return node
+        if exc.__cause__ is not None:
+            node.cause = self._reference(exc.__cause__, self._chain + 1)
+        elif exc.__context__ is not None and not exc.__suppress_context__:
+            node.context = self._reference(exc.__context__, self._chain + 1)
+        self._add_state(exc, node)
+        node.notes[:0] = [values.text(note) for note in notes if not values.is_full]
+        node.traceback = values.text(_traceback_of(exc, old_traceback))
+        return node
+
+    def _add_group(self, group: BaseExceptionGroup[BaseException], node: Recorded) -> None:
+        node.args = [self._values.text(group.message)]
+        node.group = [one for child in group.exceptions if (one := self._reference(child))]
+        if missing := len(group.exceptions) - len(node.group):
+            node.notes.append(f"{missing} more exceptions were left out")
+
+    def _add_state(self, exc: BaseException, node: Recorded) -> None:
+        values = self._values
+        if converter_for(type(exc)) is not None:
+            node.converted = values.converted(exc)
+            if node.converted is not None:
+                return
+            node.notes.append("The converter of this error's class failed, and was not used")
+        state = {name: item for name, item in _state_of(exc) if is_attribute_name(name)}
+        state.pop(TEXT_ATTRIBUTE, None)
+        adjust_state(exc, state)
+        for name, item in list(state.items())[:_ITEMS_MAX]:
+            node.state[name] = values.value(item, name)
+        if node.group is None:
+            node.args = [values.value(item) for item in exc.args[:_ITEMS_MAX]]
+        if (details := validation_details(exc)) is not None:
+            node.details = values.value(details)
+
+
+class _Version1Recorder:
+    """Records an exception for a run or a group below format level 3, as the first release did."""
 
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}
@@ -120,7 +224,7 @@ class _Recorder:
             type=name_of_class(cls),
             text=self._cut(old_text or text_of(exc)),
             number=number,
-            bases=[name_of_class(c) for c in cls.__mro__[1:_ITEMS_MAX] if c not in _OBVIOUS],
+            bases=recorded_bases(cls) or _bases_of(cls),
             notes=[self._cut(note) for note in notes],
             traceback=_traceback_of(exc, old_traceback),
         )
@@ -180,6 +284,10 @@ class _Recorder:
 
 
 _OBVIOUS = (Exception, BaseException, object)
+
+
+def _bases_of(cls: type) -> list[str]:
+    return [name_of_class(base) for base in cls.__mro__[1:_ITEMS_MAX] if base not in _OBVIOUS]
 
 
 def _state_of(exc: BaseException) -> list[tuple[str, Any]]:

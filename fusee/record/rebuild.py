@@ -1,21 +1,23 @@
-"""Recorded failures as exceptions again, of the same class where it is at hand.
+"""Rebuilds a recorded failure as an exception of the same class.
 
-A class is taken only from a module this process has imported already, and only if it is
-an Exception: bytes from a log must not import code, nor stop the process with a
-SystemExit. `__new__` makes the object, its constructor is not called. If there is no
-such class, or it refuses, a `StepFailed` stands for it. Whoever raised the failure live
-gets this rebuilt object too, so live and replayed code see the same.
+A class is taken only from a module that this process has already imported, and only if it is an
+`Exception`: bytes from a log must not import code or stop the process with a `SystemExit`. The
+constructor is not called. Live code also gets the rebuilt object, so live and replayed code see
+the same.
 
-A step may have imported the module itself, which nobody has done when it is not run again.
-So the `StepFailed` is also of those bases of the class that are at hand: `except OSError` must
-catch it live and on replay.
+If the class is missing, a `StepFailed` takes its place. That happens on replay when only the step
+imported the module. The `StepFailed` then also inherits from those bases of the class that exist,
+so `except OSError` catches it live and on replay.
+
+A failure is read by the rules of the version that recorded it. Do not improve what version 1
+gives: a recorded run must take the branches that it took before.
 """
 
 from __future__ import annotations
 
-import sys
+from collections import deque
+from contextlib import suppress
 from functools import lru_cache
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
@@ -24,19 +26,26 @@ from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.exceptions import add_note, assign
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
+from fusee.record.failure_libraries import validation_error
+from fusee.record.failure_values import ValueReader
+from fusee.record.main_module import find_recorded
 from fusee.record.plan import class_name
 from fusee.record.recorded import (
     BASES_ATTRIBUTE,
+    EXACT_VERSION,
     FAILURE_TAG,
     TEXT_MARK,
     TRACEBACK_MARK,
     Recorded,
     cut,
+    find_exactly,
+    find_object,
     is_builtin,
     members_of,
     name_of_class,
     text_of,
 )
+from fusee.record.runtime_classes import TEXT_ATTRIBUTE, stand_in_for
 from fusee.record.tags import ANY, KEY
 
 if TYPE_CHECKING:
@@ -52,13 +61,98 @@ def decode_failure(data: bytes | memoryview) -> Exception:
     except Exception as exc:
         raise DecodeError(f"not a recorded failure: {exc}") from exc
     try:
-        return _Rebuilder().rebuild(recorded)
+        if recorded.version >= EXACT_VERSION:
+            return _ExactRebuilder(recorded).rebuild()
+        return _Version1Rebuilder().rebuild(recorded)
     except BaseException as raised:  # a class that fights back is as good as gone
         pass_on_exit(raised)
         return _lost(recorded)
 
 
-class _Rebuilder:
+class _ExactRebuilder:
+    """Rebuilds `EXACT_VERSION`. Each exception is created first and filled later, for cycles."""
+
+    def __init__(self, recorded: Recorded) -> None:
+        self._nodes = dict(enumerate((recorded, *recorded.related), 1))
+        self._created: dict[int, Exception] = {}
+        self._unfilled: deque[int] = deque()
+        self._values = ValueReader(self._exception)
+
+    def rebuild(self) -> Exception:
+        """Return the outermost exception."""
+        first = self._exception(1)
+        while self._unfilled:
+            number = self._unfilled.popleft()
+            self._fill(self._created[number], self._nodes[number])
+        for number, exc in self._created.items():  # A message may be made of the other exceptions.
+            _add_notes(exc, self._nodes[number])
+        return first
+
+    def _exception(self, number: int) -> Exception:
+        if number not in self._created:
+            node = self._nodes[number]
+            self._created[number] = StepFailed(node.text, node.type)  # for a reference from within
+            self._created[number] = self._create(node)
+            self._unfilled.append(number)
+        return self._created[number]
+
+    def _create(self, node: Recorded) -> Exception:
+        if node.converted is not None:
+            converted = self._values.value(node.converted)
+            return converted if isinstance(converted, Exception) else _lost(node)
+        cls = self._class_of(node)
+        if node.group:
+            children = [self._exception(child.same_as) for child in node.group]
+            if cls is not None and issubclass(cls, ExceptionGroup):
+                with suppress(TypeError):
+                    return cast("Any", ExceptionGroup).__new__(cls, node.args[0], children)
+            return _plain_group(node, node.args[0], children)
+        if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # It was lost before.
+            return _lost(node, self._values.value(node.state[BASES_ATTRIBUTE]))
+        exc = None if cls is None else self._instance(cls, node)
+        if exc is None:
+            exc = _lost(node)
+            if "type" in node.state:  # That attribute replaces the name, which `is_error` needs.
+                exc.__dict__[BASES_ATTRIBUTE] = (node.type, *node.bases)
+        return exc
+
+    def _class_of(self, node: Recorded) -> type[Exception] | None:
+        if not node.run_time_class:
+            return find_class(node.type)
+        try:
+            return stand_in_for((node.type, *node.bases), _existing_bases(node.bases))
+        except Exception:  # The bases do not go together, or one of them allows no subclass.
+            return None
+
+    def _instance(self, cls: type[Exception], node: Recorded) -> Exception | None:
+        if node.details is not None:
+            with suppress(Exception):
+                return validation_error(cls, self._values.value(node.details))
+        with suppress(TypeError):
+            builtin: Any = next(base for base in cls.__mro__ if is_builtin(base))
+            return cast("Exception", builtin.__new__(cls))
+        # A class of an extension module can only be created by its own `__new__`.
+        return _bare(cls, tuple(map(self._values.value, node.args)))
+
+    def _fill(self, exc: Exception, node: Recorded) -> None:
+        is_lost = BASES_ATTRIBUTE in exc.__dict__
+        if node.run_time_class:
+            exc.__dict__[TEXT_ATTRIBUTE] = node.text
+        if not (is_lost or node.group or node.converted is not None):
+            assign(exc, "args", tuple(map(self._values.value, node.args)))
+        if node.cause is not None:
+            assign(exc, "__cause__", self._exception(node.cause.same_as))
+        if node.context is not None:
+            assign(exc, "__context__", self._exception(node.context.same_as))
+        assign(exc, "__suppress_context__", node.suppress)
+        for name, item in node.state.items():
+            if not _is_reserved(exc, name):
+                _set_attribute(exc, name, self._values.value(item))
+
+
+class _Version1Rebuilder:
+    """Rebuilds what the first release recorded, exactly as that release did."""
+
     def __init__(self) -> None:
         self._done: dict[int, Exception] = {}
 
@@ -75,8 +169,9 @@ class _Rebuilder:
             assign(exc, "__context__", self.rebuild(node.context))
         assign(exc, "__suppress_context__", node.suppress)
         for name, item in node.state.items():
-            self._set(exc, name, item)
-        self._tell(exc, node)
+            if not _is_reserved(exc, name):
+                _set_attribute(exc, name, self._item(item))
+        _add_notes(exc, node)
         return exc
 
     def _instance(self, node: Recorded, args: tuple[Any, ...]) -> Exception:
@@ -104,10 +199,7 @@ class _Rebuilder:
                     return made
             except BaseException:
                 pass
-        group = ExceptionGroup(message, children)
-        if node.type not in ("builtins:ExceptionGroup", "builtins:BaseExceptionGroup"):
-            add_note(group, f"Recorded class: {node.type}")
-        return group
+        return _plain_group(node, message, children)
 
     def _item(self, item: Any) -> Any:
         if isinstance(item, dict):
@@ -122,36 +214,52 @@ class _Rebuilder:
         except Exception:  # a class that is gone: the plain form says more than nothing
             return cast("Any", item)
 
-    def _set(self, exc: Exception, name: str, item: Any) -> None:
-        if isinstance(exc, StepFailed) and hasattr(StepFailed, name):
-            return  # a lost class may have called an attribute like a method of ours
-        value = self._item(item)
-        member = members_of(type(exc)).get(name)
-        try:
-            if member is not None:
-                member.__set__(exc, value)
-            else:
-                exc.__dict__[name] = value
-        except BaseException:  # read-only, or a type that C refuses
-            return
 
-    def _tell(self, exc: Exception, node: Recorded) -> None:
-        for note in node.notes:
-            add_note(exc, note)
-        said = text_of(exc)
-        if said != node.text and cut(said, ERROR_TEXT_BYTES_MAX) != node.text:
-            add_note(exc, TEXT_MARK + node.text)
-        if node.traceback:
-            add_note(exc, TRACEBACK_MARK + node.traceback)
+def _plain_group(node: Recorded, message: str, children: list[Exception]) -> Exception:
+    group = ExceptionGroup(message, children)
+    if node.type not in ("builtins:ExceptionGroup", "builtins:BaseExceptionGroup"):
+        add_note(group, f"Recorded class: {node.type}")
+    return group
 
 
-def _lost(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
+def _is_reserved(exc: Exception, name: str) -> bool:
+    """Return whether an attribute of a lost class would hide a method of its `StepFailed`."""
+    return isinstance(exc, StepFailed) and hasattr(StepFailed, name)
+
+
+def _set_attribute(exc: Exception, name: str, value: Any) -> None:
+    member = members_of(type(exc)).get(name)
+    try:
+        if member is not None:
+            member.__set__(exc, value)
+        else:
+            exc.__dict__[name] = value
+    except BaseException:  # read-only, or a type that C refuses
+        return
+
+
+def _add_notes(exc: Exception, node: Recorded) -> None:
+    for note in node.notes:
+        add_note(exc, note)
+    said = text_of(exc)
+    if said != node.text and cut(said, ERROR_TEXT_BYTES_MAX) != node.text:
+        add_note(exc, TEXT_MARK + node.text)
+    if node.traceback:
+        add_note(exc, TRACEBACK_MARK + node.traceback)
+
+
+def _existing_bases(names: Iterable[str]) -> tuple[type[Exception], ...]:
+    """Return the named classes that exist here, without those that `StepFailed` or another has."""
     found: list[type[Exception]] = []
-    for base in map(find_class, bases or node.bases):
+    for base in map(find_class, names):
         known: tuple[type[Exception], ...] = (StepFailed, *found)
         if base is not None and not any(issubclass(one, base) for one in known):
             found.append(base)
-    lost = _bare(_stand_in(tuple(found)), (node.text,))
+    return tuple(found)
+
+
+def _lost(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
+    lost = _bare(_stand_in(_existing_bases(bases or node.bases)), (node.text,))
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)
     assign(lost, "type", node.type)
@@ -198,18 +306,12 @@ def _bare(cls: type[Exception], args: tuple[Any, ...]) -> Exception | None:
 
 def find_class(name: str) -> type[Exception] | None:
     """Return the exception class "module:qualname" of a module imported already, or None."""
-    module, _, qualname = name.partition(":")
-    found = _lookup(module, qualname.split("."))
+    return find_recorded(name, _find_class_exactly)
+
+
+def _find_class_exactly(name: str) -> type[Exception] | None:
+    found = find_exactly(name)
     return found if isinstance(found, type) and issubclass(found, Exception) else None
-
-
-def _lookup(module: str, path: list[str]) -> Any:
-    # Through __dict__ only: a module's __getattr__ may import what was not imported yet.
-    found: Any = sys.modules.get(module)
-    for part in path:
-        members: Any = getattr(found, "__dict__", None)
-        found = members.get(part) if type(members) in (dict, MappingProxyType) else None
-    return found
 
 
 # ---------------------------------------------------------------- is_error
@@ -224,7 +326,7 @@ def is_error(exc: BaseException, name: str) -> bool:
     """
     names = [name_of_class(cls) for cls in type(exc).__mro__]
     if isinstance(exc, StepFailed):
-        names += [exc.type, *exc.__dict__.get(BASES_ATTRIBUTE, ())]
+        names += [str(exc.type), *exc.__dict__.get(BASES_ATTRIBUTE, ())]
     wanted = _spellings(name)
     return any(_matches(known, wanted) for known in names)
 
@@ -240,7 +342,7 @@ def _spellings(name: str) -> list[tuple[str, str]]:
         if len(parts) == 1:
             pairs = [("builtins", name)]
     for module, qualname in list(pairs):
-        found = _lookup(module, qualname.split("."))
+        found = find_object(f"{module}:{qualname}")
         if isinstance(found, type):
             real, _, real_qualname = class_name(found).partition(":")
             pairs.append((real, real_qualname))

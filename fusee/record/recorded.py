@@ -1,28 +1,30 @@
-"""The form in which an exception is kept, and the small helpers both sides of it need.
+"""The stored form of an exception, and the helpers that its writers and readers share.
 
-    Recorded = type, text, args, state, notes, traceback, cause, context, group
-
-`args` and `state` hold values in the form of payloads without annotation. An exception
-among them, such as `RetriesExhausted.last`, is a tag ["failure", Recorded]. Exceptions
-are numbered as they are met, and a second meeting is only the number: so `last` and
-`__cause__` are one object again, and cycles end.
+There are two versions of the form, which docs/internals/failures.md describes. In both, the
+exceptions of one failure are numbered, and a reference to one is its number. So
+`RetriesExhausted.last` and `__cause__` are one object again, and cycles end.
 """
 
 from __future__ import annotations
 
-from types import GetSetDescriptorType, MemberDescriptorType
+import sys
+from contextlib import suppress
+from types import GetSetDescriptorType, MappingProxyType, MemberDescriptorType
 from typing import Any
 
 import msgspec
 
 from fusee.base.limits import NAME_BYTES_MAX
-from fusee.record.plan import class_name
+from fusee.record.main_module import find_recorded
+from fusee.record.plan import class_name, class_of
 
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
 """How the note begins that stands for the lost `__traceback__`."""
 TEXT_MARK = "Recorded message: "
 """How the note begins that keeps a message which the rebuilt exception does not say."""
 FAILURE_TAG = "failure"
+EXACT_VERSION = 2
+"""The version of the form that runs of format level 3 and later write."""
 BASES_ATTRIBUTE = "_fusee_bases"
 """Where a StepFailed keeps the names of the lost class's bases, for `is_error`."""
 
@@ -47,6 +49,15 @@ class Recorded(msgspec.Struct, omit_defaults=True, rename={"number": "n"}):
     suppress: bool = False
     group: list[Recorded] | None = None
     same_as: int = 0
+    version: int = 1
+    """Set on the outermost exception. The fields below exist from `EXACT_VERSION` on."""
+    related: list[Recorded] = []
+    """On the outermost exception: all the others, from number 2 on."""
+    run_time_class: bool = False
+    details: Any = None
+    """The errors of pydantic's `ValidationError`."""
+    converted: Any = None
+    """What the converter returned, if the application has registered one for the class."""
 
 
 def members_of(cls: type) -> dict[str, Any]:
@@ -58,6 +69,49 @@ def members_of(cls: type) -> dict[str, Any]:
                 ours = bool(klass.__flags__ & _HEAP_TYPE)
                 if not name.startswith("__") and (ours or name not in _SKIPPED):
                     found.setdefault(name, member)
+    return found
+
+
+def slots_of(cls: type) -> dict[str, Any]:
+    """Return the descriptors of the slots of a class that is not an exception, by name."""
+    return {
+        name: member
+        for base in reversed(cls.__mro__)
+        if not is_builtin(base)
+        for name, member in vars(base).items()
+        if isinstance(member, MemberDescriptorType) and name not in ("__dict__", "__weakref__")
+    }
+
+
+def stored_attributes(value: Any) -> list[tuple[str, Any]]:
+    """Return what an object holds in its `__dict__` and its slots, without running its code."""
+    found: dict[Any, Any] = {}
+    with suppress(AttributeError, TypeError):
+        found.update(object.__getattribute__(value, "__dict__"))
+    for name, slot in slots_of(class_of(value)).items():
+        with suppress(AttributeError):  # an empty slot
+            found[name] = slot.__get__(value)
+    return [(name, item) for name, item in found.items() if is_attribute_name(name)]
+
+
+def is_attribute_name(name: object) -> bool:
+    """Return whether a key of a `__dict__` can be stored as the name of an attribute."""
+    return type(name) is str and len(name) <= NAME_BYTES_MAX and name.isprintable()
+
+
+def find_object(name: str) -> Any:
+    """Return what "module:qualname" names in a module that is imported already, or None."""
+    return find_recorded(name, find_exactly)
+
+
+def find_exactly(name: str) -> Any:
+    """Do as `find_object`, but do not try the other names of a script's module."""
+    module, _, qualname = name.partition(":")
+    # Through __dict__ only: a module's __getattr__ may import what was not imported yet.
+    found: Any = sys.modules.get(module)
+    for part in qualname.split("."):
+        members: Any = getattr(found, "__dict__", None)
+        found = members.get(part) if type(members) in (dict, MappingProxyType) else None
     return found
 
 

@@ -23,8 +23,10 @@ from fusee.base.errors import (
     StepTimeout,
     WorkflowFailed,
 )
+from fusee.base.format_levels import call_at_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX, TRACEBACK_BYTES_MAX
 from fusee.record.failure import decode_failure, describe_failure, encode_failure, is_error
+from fusee.record.snapshot import Snapshot
 
 sys.path.insert(0, str(Path(__file__).parent))
 
@@ -53,10 +55,11 @@ def told(exc):
     )
 
 
+@pytest.mark.parametrize("level", [2, 3])
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_an_exception_comes_back_as_its_class_with_message_and_attributes(name):
+def test_an_exception_comes_back_as_its_class_with_message_and_attributes(name, level):
     exc = EXAMPLES[name]
-    back = again(exc)
+    back = call_at_level(level, again, exc)
     assert type(back) is type(exc)
     assert back.__traceback__ is None
     assert any(
@@ -129,9 +132,17 @@ def test_constructors_are_not_called_and_causes_and_notes_survive():
         _ = again(EXAMPLES["slotted"]).empty
 
 
-def test_what_cannot_be_stored_becomes_its_repr_in_place():
+def test_what_cannot_be_stored_becomes_a_snapshot_in_place():
     exc = EXAMPLES["unencodable"]
     back = again(exc)
+    assert back.args == ("lost", back.connection)
+    assert isinstance(back.connection, Snapshot)
+    assert repr(back.connection) == repr(exc.connection)
+
+
+def test_below_format_level_3_what_cannot_be_stored_becomes_its_repr():
+    exc = EXAMPLES["unencodable"]
+    back = decode_failure(call_at_level(2, encode_failure, exc))
     assert back.args == ("lost", repr(exc.connection))
     assert back.connection == repr(exc.connection)
 
@@ -146,7 +157,7 @@ def test_hostile_exceptions_do_not_stop_the_recording():
     for cls in (users.Killer, users.Guarded, users.Nameless, users.Frozen):
         assert isinstance(again(cls("x")), Exception)
         assert not is_error(cls("x"), "os.error")
-    assert again(ValueError(users.Hostile("x"), {1: object()})).args[1].startswith("{1: <object")
+    assert again(ValueError(users.Hostile("x"), {1: object()})).args[1].keys() == {1}
     assert isinstance(again(ValueError("\ud800")), ValueError)
     assert describe_failure(encode_failure(ValueError("\ud800"))) == (
         "builtins:ValueError",
@@ -240,11 +251,11 @@ def test_chains_groups_and_tracebacks_are_bounded():
     while back is not None:
         back, length = back.__cause__, length + 1
     assert length == 8
-    wide = again(ExceptionGroup("wide", [ValueError(n) for n in range(1000)]))
-    assert 50 < len(wide.exceptions) <= 100
+    wide = again(ExceptionGroup("wide", [ValueError(n) for n in range(2000)]))
+    assert len(wide.exceptions) == 999
     assert any("left out" in note for note in wide.__notes__)
     nested = ValueError("core")
-    for _ in range(30):
+    for _ in range(50):
         nested = ExceptionGroup("g", [nested])
     assert isinstance(again(nested), Exception)
     with pytest.raises(RecursionError) as caught:

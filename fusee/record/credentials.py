@@ -1,0 +1,118 @@
+"""Finds credentials in what an exception holds, so that they stay out of the journal.
+
+Credentials are recognised by the name of a header, attribute or query parameter, and by their
+place in a URL. The rules are listed for users in docs/errors.md.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Any, cast
+
+MASK = "***"
+
+_CREDENTIAL_NAME = re.compile(
+    r"""
+    (?: (?:^|\ ) (?:auth|pwd|jwt|bearer|signature|userinfo|session\ ?id)
+      | authorization | cookies? | cookie\ ?jar | password | passwd | passphrase | secrets?
+      | credentials? | token
+      | (?:api|access|account|private|secret|signing|encryption|subscription|functions|auth|license)
+        \ ?key
+    )
+    (?:\ (?:value|hash|header|bytes|string))?$
+    """,
+    re.VERBOSE,
+)
+_CURSOR_NAME = re.compile(r"(?:next|page|continuation|pagination|idempotency) ?token$")
+_WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+_NAME_CHARACTERS_MAX = 100
+_QUERY_ONLY_NAMES = frozenset(("key", "sig"))
+
+_USER_INFO = re.compile(r"""://[^/\s?#"<>]+@""")
+_QUERY_PARAMETER = re.compile(r"""([?&]([\w.\-]{1,100})=)[^&#\s"'<>\\)]+""")
+_HEADER_TEXT = re.compile(r"(Bearer |[Xx]-[Aa]mz-[Ss]ecurity-[Tt]oken: ?)[\w.~+/=\-]{16,}")
+_ASSIGNMENT = re.compile(
+    r"""(?<![\w\-])([\w\-]{1,100})(['"]?(?:=|: |(?<=['"]), )b?)('[^']*'|"[^"]*")"""
+)
+
+_SECRETS_MAX = 100
+_SECRET_CHARACTERS_MIN = 8
+_LONG_SECRET_CHARACTERS_MIN = 16
+_PLAIN_WORDS = re.compile(r"[A-Za-z_ ]+")
+
+
+def is_credential(name: object) -> bool:
+    """Return whether a header, key or attribute of this name holds a credential."""
+    if isinstance(name, bytes):
+        name = name.decode("latin-1")
+    return isinstance(name, str) and _is_credential(name[-_NAME_CHARACTERS_MAX:])
+
+
+@lru_cache(maxsize=1024)
+def _is_credential(name: str) -> bool:
+    words = " ".join(_WORD.findall(name)).lower()
+    return bool(_CREDENTIAL_NAME.search(words)) and not _CURSOR_NAME.search(words)
+
+
+def is_credential_parameter(name: str) -> bool:
+    """Return whether a query parameter of this name holds a credential."""
+    return name.lower() in _QUERY_ONLY_NAMES or is_credential(name)
+
+
+def mask_text(text: str) -> str:
+    """Return the text with the credentials in its URLs, and bearer tokens, replaced by `MASK`."""
+    text = _USER_INFO.sub(f"://{MASK}@", text)
+    text = _QUERY_PARAMETER.sub(
+        lambda found: found[1] + MASK if is_credential_parameter(found[2]) else found[0], text
+    )
+    return _HEADER_TEXT.sub(rf"\1{MASK}", text)
+
+
+class Redactor:
+    """Masks the texts of one failure.
+
+    It remembers each credential that was left out, because the same value may stand elsewhere
+    without a name: in the message, in a repr, or in a response that echoes the request.
+    """
+
+    def __init__(self) -> None:
+        self.secrets: list[str] = []
+
+    def remember(self, value: Any) -> None:
+        """Note a credential that was left out, so that `mask` removes it from other texts."""
+        items: list[Any] = [value]
+        if type(value) in (tuple, list, dict):
+            items = list(cast("Any", value.values() if type(value) is dict else value))
+        for item in items[:_SECRETS_MAX]:
+            text = item.decode("latin-1") if type(item) is bytes else item
+            if type(text) is str:
+                self._add(text, _SECRET_CHARACTERS_MIN)
+                # The token of "Bearer token", and the values of "name=value; name=value".
+                for part in text.split(";", _SECRETS_MAX):
+                    self._add(re.split("[ =]", part.strip(), maxsplit=1)[-1])
+
+    def _add(self, secret: str, characters_min: int = _LONG_SECRET_CHARACTERS_MIN) -> None:
+        if _PLAIN_WORDS.fullmatch(secret):
+            # A password such as "postgres" also occurs in texts where it is an ordinary word.
+            characters_min = _LONG_SECRET_CHARACTERS_MIN
+        is_new = secret not in self.secrets and bool(secret.strip("*"))
+        if is_new and len(secret) >= characters_min and len(self.secrets) < _SECRETS_MAX:
+            self.secrets.append(secret)
+            self.secrets.sort(key=len, reverse=True)
+
+    def mask(self, text: str) -> str:
+        """Return the text without remembered credentials and those that `mask_text` finds."""
+        for secret in self.secrets:
+            text = text.replace(secret, MASK)
+        return mask_text(text)
+
+    def mask_repr(self, text: str) -> str:
+        """Return an object's repr, masked also where it shows `password='...'` or the like."""
+        return self.mask(_ASSIGNMENT.sub(self._mask_assignment, text))
+
+    def _mask_assignment(self, found: re.Match[str]) -> str:
+        if not is_credential(found[1]):
+            return found[0]
+        self.remember(found[3][1:-1])
+        return f"{found[1]}{found[2]}'{MASK}'"
