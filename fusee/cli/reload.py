@@ -7,6 +7,10 @@
 The other process hears of requests to stop through a pipe (stops.py), so it also stops in good
 order when this one is killed. One that does not stop is killed in the end, which loses nothing
 that was durable: code that blocks its loop is what one edits in such a session.
+
+watchfiles only reports the changes. Its own `run_process` cannot drain an engine: on Ctrl-C it
+sends a second SIGINT, which cuts running steps off, and it kills the process after five seconds
+whatever `--drain` says. It also does not report the exit code.
 """
 
 from __future__ import annotations

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-import signal
 from collections.abc import Callable
+
+from fusee.io.signals import STOP_SIGNALS, reset_stop_signals_in_children
 
 
 class StopRequests:
@@ -23,7 +24,8 @@ class StopRequests:
         self._by_signal = 0
         self._by_pipe = 0
         self._told = 0
-        for number in (signal.SIGINT, signal.SIGTERM):
+        reset_stop_signals_in_children()
+        for number in STOP_SIGNALS:
             self._loop.add_signal_handler(number, self._signalled)
         if pipe_fd is not None:
             os.set_inheritable(pipe_fd, False)

@@ -27,6 +27,7 @@ from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.io.attempt import ObservedStep
 from fusee.io.fork import keep_from_children
+from fusee.io.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.record.failure import encode_failure
 from fusee.record.recorded import repr_of
 from fusee.sdk.current import CURRENT
@@ -187,7 +188,8 @@ def _ignore_signal(number: int, frame: object) -> None:
 def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
     """Answer requests until the engine closes the pipes."""
     _die_with_parent()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    reset_stop_signals_in_children()
+    for number in STOP_SIGNALS:
         # A service manager signals every process. The engine drains first, then ends its workers.
         signal.signal(number, _ignore_signal)
     for fd in (requests_fd, replies_fd, stops_fd):
