@@ -105,6 +105,8 @@ def copy_store(
     Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
     then there is none.
     """
+    if not store.state.applied_op:  # No log can begin behind an empty store.
+        return copy_log(path, (), origin, shard_count, format_level=format_level)
     new = _new_group(origin, shard_count, format_level)
 
     def fill(device: FileDevice) -> None:

@@ -15,6 +15,7 @@ from fusee.log.member_scan import MemberScan
 from fusee.log.scan import LogScan
 from fusee.log.segment import segment_name, segment_number
 from fusee.node.offline import look_at
+from fusee.node.offline_runs import check_log_covers_store
 from fusee.store.copied import open_copy
 from fusee.store.opening import NotBelieved
 
@@ -92,6 +93,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
         scan = LogScan(device.read, device.files(), superblock)
         for batch in scan.batches():  # Reading them is the check.
             head_op, head_hash = batch.op, batch.hash
+        reports += _rebuilding(path, superblock, superblock.base.op, scan.end)
     except (AcknowledgedDataLost, DirectoryRefused) as error:
         known = msgspec.structs.replace(
             _facts(superblock, None, _files(device, scan), [], reports),
@@ -103,7 +105,6 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
         # Raised, so that `look_at` looks again where an engine was writing.
         raise LogUnreadable(error, known) from error
     segments = [_segment(start.header, start.base.op) for start in scan.starts]
-    reports += _rebuilding(path, superblock, superblock.base.op, scan.end.op)
     problem = _problem(path, superblock, superblock.base.op, scan.end.op)
     return _facts(superblock, scan.end, segments, [], reports, problem)
 
@@ -116,7 +117,7 @@ def _of_member(
     segments = [_segment(header, None) for header in member.headers]
     log = member.content.log
     begin_op = max(log.base.op, log.covered.op)
-    reports += _rebuilding(path, superblock, begin_op, end.op)
+    reports += _rebuilding(path, superblock, begin_op, end)
     problem = _problem(path, superblock, begin_op, end.op)
     return _facts(superblock, end, segments, sorted(log.damaged), reports, problem)
 
@@ -145,15 +146,18 @@ def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) ->
     )
 
 
-def _rebuilding(path: Path, superblock: Superblock, begin_op: int, head_op: int) -> list[str]:
-    """Say why the run store will be built anew (RS-6), if the log reaches back and it will."""
-    if begin_op or not head_op:
+def _rebuilding(path: Path, superblock: Superblock, begin_op: int, end: LogEnd) -> list[str]:
+    """Say why the run store will be built anew (RS-6), if the log reaches back and it will.
+
+    Raises `AcknowledgedDataLost` if the store proves that a standalone log has lost its end.
+    """
+    if begin_op or (superblock.is_of_group and not end.op):
         return []
     try:
         with closing(open_copy(path, superblock, begin_op)) as store:
             applied_op = store.state.applied_op
     except NotBelieved as refusal:
-        if refusal.is_unwritten:
+        if refusal.is_unwritten or not end.op:
             return []  # It goes on from there.
         # A copy is refused as if the log began later: of all that is said only the reason holds.
         why = refusal.reason
@@ -161,8 +165,10 @@ def _rebuilding(path: Path, superblock: Superblock, begin_op: int, head_op: int)
         return [f"the run store was not checked: {error}"]
     else:
         # An engine that has it open may have gone on since the log was read.
-        if applied_op <= head_op or find_holder(path) is not None:
+        if applied_op <= end.op or find_holder(path) is not None:
             return []
+        if not superblock.is_of_group:
+            check_log_covers_store(end, applied_op)
         why = f"it ends with a batch {applied_op} that the log does not have"
     return [f"the run store will be built anew from the log at the next open: {why}"]
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from fusee.base.errors import DirectoryRefused, EngineError, RunStoreDamaged
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError, RunStoreDamaged
 from fusee.engine.table import RunTable
 from fusee.log import superblock as sb
 from fusee.log.scan import LogScan
@@ -30,10 +30,12 @@ from fusee.store.places import MemoryPlace
 from fusee.store.reader import Reader
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
     from fusee.io.file_device import FileDevice
+    from fusee.log.batch import Batch
+    from fusee.log.ending import LogEnd
 
 T = TypeVar("T")
 
@@ -123,5 +125,27 @@ def _follow(store: Database, device: FileDevice, superblock: Superblock) -> list
         base = resume  # RS-12
     known = msgspec.structs.replace(superblock, base=base)
     scan = LogScan(device.read, device.files(), known)
-    follow(store, BatchId(base.op, base.hash), scan.batches())
+    batches = _batches_through(scan, store.state.applied_op)
+    follow(store, BatchId(base.op, base.hash), batches)
     return [scan.end.report] if scan.end.report else []
+
+
+def _batches_through(scan: LogScan, stored_op: int) -> Iterator[Batch]:
+    """Yield the batches of a log, then check that they reach the run store's last batch."""
+    yield from scan.batches()
+    check_log_covers_store(scan.end, stored_op)
+
+
+def check_log_covers_store(end: LogEnd, stored_op: int) -> None:
+    """Raise `AcknowledgedDataLost` if a standalone log ends before its run store's last batch.
+
+    The store holds only committed batches, so it proves that the log has lost its end. An engine
+    refuses such a directory too (RS-6).
+    """
+    if end.op < stored_op:
+        raise AcknowledgedDataLost(
+            f"the log ends with batch {end.op}, but the run store holds batches up to {stored_op}:"
+            " the end of the log is lost. Check the disk, and restore the whole directory from one"
+            " backup",
+            (str(end.place),),
+        )

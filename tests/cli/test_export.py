@@ -154,3 +154,16 @@ def test_a_sample_says_at_which_commit_it_was_taken(fusee, shop_dir, tmp_path):
 
     assert f"open) at commit {head_op} in " in shown.stdout
     assert json.loads(document.stdout)["commit_op"] == head_op
+
+
+def test_a_directory_without_runs_gives_an_empty_sample(fusee, tmp_path):
+    async def count_runs(directory) -> int:
+        async with Engine.open(directory, workflows=[steps]) as engine:
+            return (await engine.count()).total
+
+    asyncio.run(count_runs(tmp_path / "data"))
+
+    done = fusee("export", tmp_path / "few", "--dir", tmp_path / "data")
+
+    assert done.exit_code == 0
+    assert asyncio.run(count_runs(tmp_path / "few")) == 0

@@ -14,7 +14,7 @@ from fusee.log.superblock import Member
 from fusee.store.opening import open_database
 from fusee.store.places import FilePlace
 from tests.node.test_offline import fill
-from tests.support.trimmed import trim
+from tests.support.trimmed import killed, trim
 
 
 def facts_of(fusee, directory):
@@ -147,3 +147,19 @@ def test_nothing_is_said_of_a_run_store_that_was_not_written_to_yet(fusee, tmp_p
     open_database(FilePlace(tmp_path), group_id, base_op=0).close()
 
     assert facts_of(fusee, tmp_path)[0]["reports"] == []
+
+
+@pytest.mark.parametrize(
+    "command", [("log", "inspect"), ("runs", "list", "--dir"), ("runs", "count", "--dir")]
+)
+def test_a_log_that_ends_before_its_run_store_is_lost_data(fusee, tmp_path, command):
+    (tmp_path / "data").mkdir()
+    fill(tmp_path / "data", 0)
+    left = killed(tmp_path / "data", tmp_path / "left")
+    fill(tmp_path / "data", 3)
+    (tmp_path / "data" / "runs.db").replace(left / "runs.db")
+
+    done = fusee(*command, left)
+
+    assert done.exit_code == 5
+    assert "the end of the log is lost" in done.stderr

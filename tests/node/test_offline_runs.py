@@ -186,3 +186,20 @@ def test_what_an_engine_may_be_writing_is_looked_at_again_until_it_says_the_same
     assert looks_for("a", "b", "b", "c") == "b"
     assert looks_for(*"abcdefg") == "e"
     held.release()
+
+
+@pytest.mark.parametrize("runs_left", [0, 2])
+def test_a_log_that_ends_before_its_store_is_refused_as_an_engine_refuses_it(tmp_path, runs_left):
+    live = tmp_path / "live"
+    live.mkdir()
+    fill(live, runs_left)
+    older = killed(live, tmp_path / "older")
+    fill(live, 3, first=runs_left)
+    (live / FILE).replace(older / FILE)
+
+    with pytest.raises(AcknowledgedDataLost, match="the end of the log is lost") as refused:
+        read_runs(older)
+
+    assert refused.value.positions[0].startswith(segment_name(1))
+    with pytest.raises(AcknowledgedDataLost):
+        fill(older, 0)
