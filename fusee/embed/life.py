@@ -25,6 +25,7 @@ from fusee.engine.commitlog import Stopped
 from fusee.engine.core import Core
 from fusee.engine.run import Run
 from fusee.engine.steps import keep_arrived
+from fusee.engine.waking import Waking
 from fusee.io import fork
 from fusee.io.attempt import tell_cut_off
 from fusee.io.step_runner import StepRunner
@@ -138,10 +139,9 @@ class Life:
 
     def _go_on(self) -> None:
         """Let the open runs go on; a member's do when it leads."""
-        for run in self.core.table.open_runs():
-            if not run.is_parked:
-                self.core.queue(run)
+        waking = self.core.waking = Waking(self.core, None)
         self.core.parking.begin()
+        waking.go_on()
 
     def _wire(self) -> None:
         assembly, loop, surroundings = self.assembly, self.loop, self.surroundings
@@ -229,8 +229,11 @@ class Life:
     def _turned(self) -> None:
         """After each iteration: resume what waited for room, and schedule the housekeeping."""
         if self.member is None:
-            if not self.core.returning.is_over and self.core.returning.look(RUNS_BACK_MAX):
-                self.pump.wake()
+            if not self.core.returning.is_over:
+                self.core.returning.look(RUNS_BACK_MAX)
+                if self.core.waking is not None:
+                    self.core.waking.go_on()
+                self.pump.wake()  # For the next runs, or for the timers that waited for the last.
         elif self.core.draining:
             # A backup iterates only to fold batches, and its store reads them from the same cache.
             self.housekeeping.make_due()

@@ -36,6 +36,8 @@ def fire_timers(core: Core, timers_max: int) -> None:
                 core.meter.timer_fired(run, key.position, now_us - key.due_us)
             _fired(core, run, key.position)
     core.parking.go_on()
+    if core.waking is not None:
+        core.waking.go_on()
 
 
 def _fired(core: Core, run: Run, position: int) -> None:

@@ -67,8 +67,8 @@ class Parking:
         """Whether to look ahead as soon as those that are due are on their way."""
         self.due: deque[TimerKey] = deque()
         """Parked runs whose time has come, in the order in which it has. Always the same deque."""
-        self._coming: list[Run] = []
-        """Those of them that are being replayed."""
+        self._coming: deque[tuple[TimerKey, Run]] = deque()
+        """Those of them that are being replayed, in the same order."""
         self.wants_pass = False
         """Whether another pass may find something to do, though nothing happens until then."""
 
@@ -100,16 +100,30 @@ class Parking:
         core, due = self._core, self.due
         if core.draining or not due:
             return
-        coming = self._coming = [run for run in self._coming if is_coming(run)]
+        if core.waking is None:
+            self._coming = deque(entry for entry in self._coming if is_coming(entry[1]))
+        else:
+            # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
+            self.first_coming()
+        coming = self._coming
         while due and len(coming) < COMING_MAX:
             key = due.popleft()
             run = core.table.waiting_for(key)
             if run is not None:
                 del run.timers[PARKED_POSITION]
                 core.queue(run)  # Its own replay finds the timer overdue.
-                coming.append(run)
+                coming.append((key, run))
         if self._look_is_due and not due:
             self.look_ahead()
+
+    def first_coming(self) -> TimerKey | None:
+        """Return the timer of the earliest parked run that is due and is not back yet."""
+        coming = self._coming
+        while coming and not is_coming(coming[0][1]):
+            coming.popleft()
+        if coming:
+            return coming[0][0]
+        return self.due[0] if self.due else None
 
     def look_ahead(self) -> None:
         """Read from the store which parked runs are due soon, and say when to do so again."""

@@ -40,5 +40,7 @@ class Returning:
 
 
 def _go_on(core: Core, run: Run) -> None:
-    if run.program is None and run.held is None:
+    if core.waking is not None:
+        core.waking.queue(run)
+    elif run.program is None and run.held is None:
         core.queue(run)

@@ -68,6 +68,7 @@ def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_s
     awake, dues = core.table.open_run("awake", 1), Dues()
     dues.begin([awake])
     dues.read(10)
+    core.returning.look(10)  # As a replica does before it leads.
     waking = core.waking = Waking(core, dues)
     core.parking.begin()
     waking.go_on()
