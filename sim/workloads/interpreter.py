@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from hashlib import shake_128
 from typing import TYPE_CHECKING, Any, Protocol
 from zlib import crc32
 
@@ -24,6 +25,8 @@ QUICK = Retry(4, initial=0.01, jitter=0.2)
 TWICE = Retry(2, initial=0.005, jitter=0)
 SEEN = Query[None, list[str]]("seen")
 SIZE = SearchKey[int]("Size")
+CHAT_MESSAGES_MIN = 8
+"""So many messages make an input large enough to be stored as a delta."""
 
 
 class Declined(Exception):
@@ -95,7 +98,11 @@ class Till:
             call(digest=digest)
             return 1  # What the code sees is what the log says of it: 1.0.
 
+        async def chat(digest: str, history: list[str]) -> str:
+            return call(digest=digest, history=history)
+
         self.alarm = service.alarm
+        self.chat = chat
         self.number = number
         self.effect, self.sync, self.read = effect, sync, read
         self.retry, self.fails, self.late, self.slow = retry, fails, late, slow
@@ -112,6 +119,7 @@ class Actor:
         self._ctx = ctx
         self._till = till
         self._lock = asyncio.Lock()
+        self._history: list[str] = []
 
     def mix(self, value: object) -> None:
         """Let everything later depend on a value, and on its place in the order."""
@@ -157,6 +165,22 @@ class Actor:
 
     async def do_number(self) -> None:
         self.mix(repr(await self._ctx.step(self._till.number, self.digest)))
+
+    async def do_chat(self, turns: int, change: str) -> None:
+        """Pass a history to each step, as an agent does: it grows, slides, or is edited (J-11)."""
+        history = self._history
+        for _ in range(turns):
+            while len(history) < CHAT_MESSAGES_MIN:
+                history.append(self._message(len(history)))
+            await self._step(self._till.chat, history)
+            history.append(self._message(len(history)))
+            if change == "slide":
+                del history[0]
+            elif change == "edit":
+                history[int(self.digest, 16) % len(history)] = "removed"
+
+    def _message(self, number: int) -> str:
+        return shake_128(f"{self.digest}/{number}".encode()).hexdigest(150)
 
     async def do_guard(self, time_ms: int) -> None:
         try:

@@ -35,6 +35,7 @@ LEAVES: Final = (
     ("guard", 3),
     ("swallow", 1),
     ("label", 2),
+    ("chat", 3),
 )
 BRANCHES: Final = (
     ("gather", 4),
@@ -139,6 +140,8 @@ class Author:
                 return [name, random.choice(SIGNALS), random.choice([2, 50, 3_000])]
             case "tell":
                 return [name, random.choice(self._ids), random.choice(SIGNALS)]
+            case "chat":
+                return [name, random.randint(2, 3), random.choice(["grow", "slide", "edit"])]
             case "label":
                 return [name, random.randint(0, 3)]
             case _:
