@@ -37,6 +37,7 @@ class Registry:
                     "workflows=[...] takes functions decorated with @fusee.workflow, not "
                     f"{workflow!r}"
                 )
+            _ = workflow.signature  # Resolves names that were undefined at `@workflow`.
             versions = self._by_name.setdefault(workflow.name, {})
             other = versions.get(workflow.version)
             if other is not None and other.fn is not workflow.fn:

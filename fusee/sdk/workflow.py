@@ -5,10 +5,12 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine
 from datetime import timedelta
+from functools import cached_property
 from math import ceil
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 
 from fusee.base.durations import seconds
+from fusee.base.errors import EncodeError
 from fusee.base.names import check_name
 from fusee.record.kinds import RETENTION_S
 from fusee.record.main_module import workflow_modules
@@ -45,12 +47,22 @@ class Workflow(Generic[P, R]):
         self.version = check_name(version, what="workflow version")
         self.hold_on = _check_hold_on(hold_on)
         self.retention_s = _retention_s(retention)
-        self.signature = CallSignature(fn, skip_first=True)
+        try:
+            _ = self.signature
+        except EncodeError as error:
+            # A class may be defined below the function. `Engine.open` tries again.
+            if not _is_undefined_name(error):
+                raise
         self.__name__ = fn.__name__
         self.__doc__ = fn.__doc__
         self.__module__ = fn.__module__
         self.__wrapped__ = fn
         workflow_modules.add(fn.__module__)
+
+    @cached_property
+    def signature(self) -> CallSignature:
+        """How arguments and results are stored. Raises `EncodeError` if they cannot be."""
+        return CallSignature(self.fn, skip_first=True)
 
     def __call__(self, ctx: Context, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]:
         """Call the function itself; for use inside another workflow."""
@@ -72,6 +84,13 @@ class Workflow(Generic[P, R]):
 
     def __repr__(self) -> str:
         return f"<workflow {self.name}@{self.version}>"
+
+
+def _is_undefined_name(error: BaseException | None) -> bool:
+    """Return whether a `NameError` led to an error."""
+    while error is not None and not isinstance(error, NameError):
+        error = error.__cause__ or error.__context__
+    return error is not None
 
 
 def _retention_s(retention: Retention) -> int:

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from fusee import workflow
+from fusee import Engine, workflow
 from fusee.base.errors import EncodeError
 from fusee.record.signature import CallSignature
+from tests.support.aio import in_loop
 
 if TYPE_CHECKING:
     from decimal import Decimal
@@ -31,10 +32,25 @@ def test_the_context_may_be_imported_only_for_type_checkers() -> None:
 
 
 def test_a_parameter_type_that_only_type_checkers_know_is_refused_by_name() -> None:
+    @workflow
     async def charge(ctx: Context, amount: Decimal) -> None: ...
 
     with pytest.raises(EncodeError, match="annotation 'Decimal' of parameter 'amount' cannot be"):
-        workflow(charge)
+        Engine.open(":memory:", workflows=[charge])
+
+
+@in_loop
+async def test_a_class_may_be_defined_below_a_workflow() -> None:
+    @workflow
+    async def echo(ctx: Context, order: Order) -> Order:  # noqa: F821
+        return order
+
+    @dataclass
+    class Order:
+        number: int
+
+    async with Engine.open(":memory:", workflows=[echo]) as engine:
+        assert await engine.run(echo, "run", Order(1)) == Order(1)
 
 
 def test_a_class_may_name_itself_and_be_defined_below_a_step() -> None:
