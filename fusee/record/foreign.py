@@ -83,7 +83,12 @@ class PydanticPlan(Plan):
             "round_trip": True,
             "warnings": False,
         }
-        python = dump(value, mode="python", **options)
+        try:
+            python = dump(value, mode="python", **options)
+        except TypeError:  # A set of models has no such dump, because dicts are not hashable.
+            if form == "python" or not writes_exactly():
+                raise
+            python = None
         if form == "python":
             return write(ANY.lower(_simplify(python)))
         return write(self._ordered(_settle(python, dump(value, mode="json", **options))))

@@ -10,6 +10,7 @@ direct path. The rules for every type are in docs/internals/payloads.md.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -20,11 +21,12 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record import schema
 from fusee.record.converters import Converter, add_converter
-from fusee.record.exact import EXACT_MARK, MARK, plain_payload
+from fusee.record.exact import EXACT_MARK, MARK, plain_payload, writes_exactly
 from fusee.record.hints import label as label_of
 from fusee.record.plan import Plan, Unfit, reachable
 from fusee.record.recorded import repr_of, text_of
 from fusee.record.scalars import SCALAR_PLANS, write
+from fusee.record.tags import ANY
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
 
 
@@ -53,9 +56,9 @@ class Codec:
         self.where = where
         self.encode = _encoder(plan, where, limit)
         read = _reader(annotation, plan)
-        read_exact = _exact_reader(read, plan)
-        self.decode = _decoder(read, read_exact, plan, self.label, where)
-        self.roundtrip = _roundtripper(read, read_exact, plan, where, limit)
+        read_tagged = _tagged_reader(read, plan)
+        self.decode = _decoder(read, read_tagged, plan, self.label, where)
+        self.roundtrip = _roundtripper(read, read_tagged, plan, where, limit)
 
     def __repr__(self) -> str:
         return f"<Codec of {self.label} for {self.where}>"
@@ -193,23 +196,33 @@ def _reader(annotation: Any, plan: Plan) -> _Read:
     return read
 
 
-def _exact_reader(read: _Read, plan: Plan) -> _Read:
-    """Return the reader of payloads that hold `exact` tags, which msgspec does not understand."""
-    is_constrained = any(node.constrained for node in reachable(plan))
+def _tagged_reader(read: _Read, plan: Plan) -> _Read:
+    """Return the reader of payloads that may hold tags, which msgspec does not understand."""
+    nodes = reachable(plan)
+    is_constrained = any(node.constrained for node in nodes)
+    is_open = any(node.open for node in nodes)
 
-    def read_exact(data: bytes | memoryview) -> Any:
-        if is_constrained and MARK not in (plain := plain_payload(bytes(data))):
+    def read_tagged(view: bytes | memoryview) -> Any:
+        data = bytes(view)
+        if _OBJECT_MARK in data and not is_open and writes_exactly():
+            # An object was written without annotation, as for a signal that is sent by its name.
+            # A class would take the tag for an unknown field, and give every field its default.
+            with suppress(Unfit):
+                data = write(plan.lower(ANY.lift(_read_plain(data))))
+        if EXACT_MARK not in data:
+            return read(data)
+        if is_constrained and MARK not in (plain := plain_payload(data)):
             read(plain)
         return plan.lift(_read_plain(data))
 
-    return read_exact
+    return read_tagged
 
 
-def _decoder(read: _Read, read_exact: _Read, plan: Plan, label: str, where: str) -> _Read:
+def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str) -> _Read:
     def decode(data: bytes | memoryview) -> Any:
         """Return the value of a payload."""
         try:
-            return read_exact(data) if EXACT_MARK in bytes(data) else read(data or b"null")
+            return read_tagged(data) if MARK in bytes(data) else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             raise _decode_error(exc, data, plan, label, where) from exc
@@ -218,7 +231,7 @@ def _decoder(read: _Read, read_exact: _Read, plan: Plan, label: str, where: str)
 
 
 def _roundtripper(
-    read: _Read, read_exact: _Read, plan: Plan, where: str, limit: int
+    read: _Read, read_tagged: _Read, plan: Plan, where: str, limit: int
 ) -> Callable[[Any], tuple[bytes, Any]]:
     plain, lower = plan.plain, plan.lower
 
@@ -236,7 +249,7 @@ def _roundtripper(
         if immutable:
             return data, value
         try:
-            return data, read_exact(data) if EXACT_MARK in data else read(data or b"null")
+            return data, read_tagged(data) if MARK in data else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             if isinstance(exc, MemoryError):
