@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.record.attributes import read_attributes
+from fusee.store.sqlite_version import ANY, STRICT_WITHOUT_ROWID
 
 if TYPE_CHECKING:
     import sqlite3
@@ -18,14 +19,14 @@ if TYPE_CHECKING:
 
     from fusee.engine.fold import Change, RunRow
 
-ATTRIBUTES = """
+ATTRIBUTES = f"""
 CREATE TABLE attributes (
     number INTEGER NOT NULL,
     key TEXT NOT NULL,
     kind INTEGER NOT NULL,
-    value ANY NOT NULL,
+    value {ANY} NOT NULL,
     PRIMARY KEY (number, key, kind, value)
-) STRICT, WITHOUT ROWID;
+) {STRICT_WITHOUT_ROWID};
 CREATE INDEX attributes_by_value ON attributes (key, kind, value, number);
 CREATE TRIGGER attributes_of_run AFTER DELETE ON runs WHEN old.search != '' BEGIN
     DELETE FROM attributes WHERE number = old.number;

@@ -31,6 +31,7 @@ from fusee.search.resolve import resolve
 from fusee.search.words import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, one_moment
+from fusee.store.sqlite_version import MATERIALIZED
 from fusee.store.statements import (
     CODE,
     HELD_RUNS,
@@ -210,8 +211,8 @@ class Finder:
     def _execute(self, statement: Sql) -> list[Any]:
         if " held" in statement.text:  # The text has no words but ours.
             pattern = (
-                "WITH held (number, reason) AS MATERIALIZED ({}),"
-                " code (workflow, version) AS MATERIALIZED ({}) {}"
+                f"WITH held (number, reason) AS {MATERIALIZED},"
+                f" code (workflow, version) AS {MATERIALIZED} {{}}"
             )
             code = Sql(CODE, (_encode_json(self._code).decode(),))
             statement = sql(pattern, self._held, code, statement)

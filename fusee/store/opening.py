@@ -20,6 +20,7 @@ from fusee.engine.fold import StoreState, checksum_of, digest_of
 from fusee.sdk.logs import logger
 from fusee.store.database import Database
 from fusee.store.schema import APPLICATION_ID, SCHEMA_VERSION, TABLES
+from fusee.store.sqlite_version import check_schema_error
 
 if TYPE_CHECKING:
     from fusee.store.places import Place
@@ -81,6 +82,7 @@ def _open(place: Place, group_id: bytes, base_op: int, doubt: str) -> Database:
         except _Refused as error:
             doubt, is_unwritten = str(error), error.is_unwritten
         except sqlite3.DatabaseError as error:
+            check_schema_error(place.name, error)
             if isinstance(error, sqlite3.OperationalError) and not _lacks_tables(error):
                 raise
             doubt = str(error)
@@ -136,7 +138,9 @@ def _check_file(place: Place) -> None:
                 alone_op = read_state(connection).applied_op
             else:
                 file_op = _file_op(connection)
-    except (_Refused, sqlite3.Error):
+    except (_Refused, sqlite3.Error) as error:
+        # Refuse now, because the close of a writing connection would copy the WAL unchecked.
+        check_schema_error(place.name, error)
         return  # Power was lost while the WAL was copied into the file: the WAL has it all.
     if alone_op < file_op:
         raise _Refused(

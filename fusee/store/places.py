@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 from urllib.parse import quote
 
-from fusee.base.errors import DirectoryRefused
 from fusee.io.directory import sync_directory
 from fusee.store import inherited
+from fusee.store.sqlite_version import check_version
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 if sys.platform != "win32":
     import fcntl
 
-SQLITE_MIN = (3, 37)
-"""The first one with STRICT tables. Ubuntu 22.04 has it, so nothing newer is used."""
 FILE = "runs.db"
 OLD = ".old"
 _DAMAGED = "-damaged"
@@ -286,11 +284,7 @@ def _only_names(fd: int) -> bool:
 
 
 def _connect(name: str) -> Connection:
-    if sqlite3.sqlite_version_info < SQLITE_MIN:
-        raise DirectoryRefused(
-            f"{name} needs SQLite {'.'.join(map(str, SQLITE_MIN))} or later, and this Python"
-            f" ({sys.executable}) has {sqlite3.sqlite_version}; use one that brings its own"
-        )
+    check_version(name)
     connection = sqlite3.connect(
         name, isolation_level=None, check_same_thread=False, factory=Connection
     )

@@ -13,6 +13,7 @@ The twins are there for damage: that a row is missing has no checksum, so two mu
 from __future__ import annotations
 
 from fusee.store.attributes import ATTRIBUTES
+from fusee.store.sqlite_version import STRICT
 
 SCHEMA_VERSION = 1
 """Kept as `user_version`. A build reads this one only; others are built anew from the log."""
@@ -24,13 +25,13 @@ HEAD_BYTES_MAX = 1024
 go on in `chunks`, so that a row that is written with each transaction stays small."""
 
 TABLES = (
-    """
+    f"""
 CREATE TABLE state (
     one INTEGER PRIMARY KEY CHECK (one = 1),
     value BLOB NOT NULL,
     checksum INTEGER NOT NULL,
     file_op INTEGER NOT NULL
-) STRICT;
+) {STRICT};
 CREATE TABLE runs (
     number INTEGER PRIMARY KEY,
     id TEXT NOT NULL,
@@ -52,18 +53,18 @@ CREATE TABLE runs (
     search TEXT NOT NULL,
     checksum INTEGER NOT NULL,
     head BLOB NOT NULL
-) STRICT;
+) {STRICT};
 CREATE TABLE chunks (
     number INTEGER NOT NULL,
     start INTEGER NOT NULL,
     data BLOB NOT NULL,
     PRIMARY KEY (number, start)
-) STRICT;
+) {STRICT};
 CREATE TABLE gone (
     id_hash INTEGER PRIMARY KEY,
     ordinal INTEGER NOT NULL,
     checksum INTEGER NOT NULL
-) STRICT;
+) {STRICT};
 CREATE INDEX runs_by_id ON runs (id, ordinal, request);
 CREATE INDEX runs_by_id_twin ON runs (id, ordinal, request);
 CREATE INDEX gone_twin ON gone (id_hash, ordinal);

@@ -8,6 +8,7 @@ disk is seen by `tests/store/test_kills.py`, and on one that fails by `sim/files
 from __future__ import annotations
 
 import sqlite3
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
@@ -16,11 +17,17 @@ from fusee.testing.device import PowerLost
 from fusee.testing.disk import FREE_BYTES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Collection, Iterator
 
     from fusee.store.chunks import Chunks
 
 IMAGES_MAX = 16
+Image = Connection
+"""A database in memory that holds what one commit left, and is never changed.
+
+Images are not bytes, because an SQLite before 3.36 may lack `Connection.serialize`.
+"""
+ChooseImage = Callable[[Sequence[Image]], Image]
 
 
 class StoreDisk:
@@ -31,7 +38,7 @@ class StoreDisk:
     def __init__(self, before: Callable[[str], None] | None = None) -> None:
         """`before` is told each statement and may raise: a full disk, the end of the process."""
         self._before = before
-        self._images: list[bytes] = []
+        self._images: list[Image] = []
         """The last savepoint, and what commits since then have left."""
         self._connection: _Watched | None = None
         self.is_condemned = False
@@ -46,7 +53,7 @@ class StoreDisk:
         if self._connection is None or self._connection.is_closed:
             self._connection = _Watched(self._before, self._note)
             if self._images:
-                self._connection.deserialize(self._images[-1])
+                self._images[-1].backup(self._connection)
         return self._connection
 
     def peek(self) -> Iterator[sqlite3.Connection]:
@@ -71,7 +78,7 @@ class StoreDisk:
         self._forget()
         self._images, self.is_condemned = earlier._images[-1:], earlier.is_condemned
 
-    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
+    def crash(self, choose: ChooseImage) -> None:
         """End a life. Of the savepoint and the commits behind it, oldest first, one is left."""
         self._forget()
         if self._images:
@@ -86,7 +93,7 @@ class StoreDisk:
             self._connection.is_forgotten = True
         self._connection = None
 
-    def _note(self, image: bytes, is_savepoint: bool) -> None:
+    def _note(self, image: Image, is_savepoint: bool) -> None:
         if is_savepoint:
             self._images.clear()
         elif len(self._images) == IMAGES_MAX:
@@ -98,7 +105,7 @@ class _Watched(Connection):
     """A database in memory that tells what it holds after each commit."""
 
     def __init__(
-        self, before: Callable[[str], None] | None, note: Callable[[bytes, bool], None]
+        self, before: Callable[[str], None] | None, note: Callable[[Image, bool], None]
     ) -> None:
         super().__init__(":memory:", isolation_level=None)
         self._before = before
@@ -126,8 +133,14 @@ class _Watched(Connection):
         elif not self.in_transaction and self.total_changes != self._changes:
             self._changes = self.total_changes
             if sql != "ROLLBACK" and not self.is_forgotten:
-                self._note(self.serialize(), self._is_flushed)
+                self._note(_copy(self), self._is_flushed)
         return cursor
+
+
+def _copy(database: sqlite3.Connection) -> Connection:
+    copy = Connection(":memory:", isolation_level=None, check_same_thread=False)
+    database.backup(copy)
+    return copy
 
 
 class StoreDisks:
@@ -149,9 +162,7 @@ class StoreDisks:
 
     def snapshot(self, store_op: int) -> sqlite3.Connection:
         """Return a copy."""
-        copy = sqlite3.connect(":memory:", isolation_level=None, factory=Connection)
-        copy.deserialize(self._disks[store_op].connect().serialize())
-        return copy
+        return _copy(self._disks[store_op].connect())
 
     def remove(self, store_op: int) -> None:
         """Remove one of them."""
@@ -167,7 +178,7 @@ class StoreDisks:
         for store_op, disk in earlier._disks.items():
             self.place(store_op).set_back(disk)
 
-    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
+    def crash(self, choose: ChooseImage) -> None:
         """End a life; see `StoreDisk.crash`."""
         for disk in self._disks.values():
             disk.crash(choose)

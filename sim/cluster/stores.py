@@ -14,8 +14,7 @@ from sim.mortal import WatchedStores
 from sim.store_points import PassesPoints
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
+    from fusee.testing.store_disk import ChooseImage
     from sim.cluster.machine import Machine
 
 STORE_POINTS: Final = {
@@ -45,7 +44,7 @@ class MortalStores(PassesPoints, WatchedStores):
         self._chunks = MortalChunks(machine), MortalChunks(machine)
         self._watch_chunks(*self._chunks)
 
-    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
+    def crash(self, choose: ChooseImage) -> None:
         """End a life."""
         super().crash(choose)
         for chunks in self._chunks:

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.store.database import Database
     from fusee.store.places import Place
+    from fusee.testing.store_disk import ChooseImage
 
 APPLY_US = 2_000
 SETTLE_S = 120
@@ -191,7 +192,7 @@ class StoreWorld(KeptStore):
         """Let all statements pass."""
         self.fault = None
 
-    def crash(self, choose: Callable[[Sequence[bytes]], bytes]) -> None:
+    def crash(self, choose: ChooseImage) -> None:
         """End a life at once, and begin another."""
         self.heal()
         self._loop.halt()

@@ -337,7 +337,8 @@ def plan_of(story: Story, ask: Callable[[Wanted, Any, int], object], query: str)
     story.connection.set_trace_callback(None)
     *_, last, _ = statements  # Behind it the moment ends.
     plan = story.connection.execute(f"EXPLAIN QUERY PLAN {last}").fetchall()
-    return "\n".join(detail for _, _, _, detail in plan)
+    # Before 3.36 SQLite writes "SCAN TABLE runs".
+    return "\n".join(detail.replace(" TABLE ", " ") for _, _, _, detail in plan)
 
 
 def test_no_more_runs_are_looked_at_than_must_be_however_many_there_are() -> None:

@@ -154,15 +154,6 @@ def test_a_file_that_cannot_be_opened_is_left_as_it_is(directory: Path) -> None:
     assert path.is_dir()
 
 
-def test_a_python_with_too_old_an_sqlite_is_named(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 34, 1))
-
-    with pytest.raises(DirectoryRefused, match="needs SQLite 3.37 or later, and this Python"):
-        applied_op(tmp_path)
-
-
 def test_a_store_of_another_history_is_doubted(directory: Path, log: RunLog) -> None:
     database = open_database(FilePlace(directory), GROUP_ID, base_op=0)
     database.close()
