@@ -173,7 +173,10 @@ def _startup(vitals: Vitals, asked: Asked) -> str:
 def _founded(vitals: Vitals, asked: Asked) -> str:
     if vitals.stage is not Stage.BLANK:
         return ""
-    return "belongs to no group yet: run fusee cluster init once all replicas wait"
+    return (
+        "belongs to no group yet: run fusee cluster init once all replicas of a new group wait, or"
+        " fusee cluster replace if this member has lost its disk"
+    )
 
 
 def _serving(vitals: Vitals, asked: Asked) -> str:

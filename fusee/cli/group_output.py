@@ -15,7 +15,7 @@ from fusee.admin.group_view import RESERVED, SET_BACK, GroupView, LastKnown, Par
 from fusee.admin.upgrade import target_level
 from fusee.cli.exits import ExitCode
 from fusee.cli.growth_advice import on_finishing, on_founding, on_newcomers
-from fusee.cli.output import duration, print_table, print_tsv, timestamp
+from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
 from fusee.wire.operators import Status
 
 if TYPE_CHECKING:
@@ -208,14 +208,17 @@ def advice_on(view: GroupView) -> list[str]:
     lines: list[str] = []
     for replica in view.replicas:
         if replica.text:
-            lines.append(f"{replica.name}: {replica.text}")
+            lines.append(f"{replica.name}: {visible(replica.text)}")
         if replica.trouble == "connection_refused":
             lines.append("    its process is gone or its port is closed: look at its log there")
         if view.epoch and replica.status == Status.BLANK and RESERVED not in replica.flags:
-            lines.append(
+            when = "" if view.primary is not None else ", once the group has a primary"
+            lines += [
                 f"{replica.name} is on an empty directory: start it on its own one, if that is"
-                " still there. Init does not bring it back"
-            )
+                " still there. Do not run init.",
+                f"    If that directory is lost{when}: fusee cluster replace {replica.name} --with"
+                f" {replica.address}",
+            ]
     if not view.is_initialised:
         return [*lines, *on_founding(view)]
     lines += [f"not a member, does not count: {stray.text}" for stray in view.strays]

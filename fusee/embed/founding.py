@@ -97,8 +97,8 @@ class Founding:
         if not self._task.done():
             raise NotInitialised(
                 f"this replica has belonged to no group for {self._call_s:g} s. Found one with it:"
-                " fusee cluster init, or let it join one: fusee cluster grow. See: fusee cluster"
-                " status"
+                " fusee cluster init, or let it join one: fusee cluster grow, or fusee cluster"
+                " replace if it has lost its disk. See: fusee cluster status"
             )
         if self._task.cancelled():
             raise EngineStopped("the engine is closed")

@@ -296,12 +296,20 @@ def _tell_blank(cluster: Cluster, opening: Opening) -> None:
         if files is not None
         else ""
     )
+    target = f"--seed {','.join(cluster.replicas.values())}{secured}"
+    advice: list[str] = []
+    if len(cluster.replicas) > 1:
+        # An empty directory does not show whether the group exists, so both cases are named.
+        advice += [
+            "If the group exists and this replica has lost its disk: fusee cluster replace"
+            f" {cluster.me} --with {cluster.replicas[cluster.me]} {target}",
+            "If it is an additional replica of a running group: fusee cluster grow",
+        ]
+    advice.append(f"If the group is new, once all replicas wait: fusee cluster init {target}")
     LOGGER.warning(
-        "replica %s belongs to no group yet and waits for one. Found it, once all replicas wait:"
-        " fusee cluster init --seed %s%s (or let it join one that runs: fusee cluster grow)",
+        "replica %s belongs to no group yet and waits for one\n  %s",
         cluster.me,
-        ",".join(cluster.replicas.values()),
-        secured,
+        "\n  ".join(advice),
     )
 
 

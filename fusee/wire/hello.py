@@ -269,8 +269,8 @@ def _refused_group(me: Self, hello: Hello) -> Refused | None:
     if not me.members:
         return Refused(
             Refusal.NOT_INITIALISED,
-            "this replica belongs to no group yet: run `fusee cluster init`, or `grow` or"
-            " `replace` to let it join one",
+            "this replica belongs to no group yet. `fusee cluster status` prints the command that"
+            " lets it join, which is `fusee cluster replace` if it has lost its disk",
         )
     if hello.group_id != me.group_id:
         return Refused(

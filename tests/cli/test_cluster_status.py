@@ -52,10 +52,12 @@ def test_a_member_on_an_empty_directory_is_told_from_one_that_is_to_be_founded(f
         result = ask(fusee, group, "status")
     assert result.exit_code == 3
     assert "r0 is on an empty directory: start it on its own one" in result.stdout
+    assert f"is lost: fusee cluster replace r0 --with {group.addresses[0]}\n" in result.stdout
     assert result.stdout.endswith("The next loss stops commits\n")
     with staged(view=13) as group:
         group.change([0, 2], **lost)
         result = ask(fusee, group, "status")
+    assert "once the group has a primary: fusee cluster replace r2" in result.stdout
     assert "Bring back the lost directories; nothing is lost" in result.stdout
 
 
