@@ -33,26 +33,27 @@ config_option = click.option(
 )
 
 
-def loaded_config() -> LoadedConfig:
+def loaded_config(*, for_client: bool = False) -> LoadedConfig:
     """Read the configuration of the running command. Raises `ConfigError`."""
     # Imported here: a command whose flags say everything does not need it.
     from fusee.runtime.config_loader import load_config
 
-    return load_config(click.get_current_context().meta.get(_FILE))
+    return load_config(click.get_current_context().meta.get(_FILE), for_client=for_client)
 
 
 def config_defaults() -> EngineConfig:
     """Return the configuration from which options take their defaults.
 
     A broken one is only a warning unless `--config` named it: it must not keep an operator from
-    reaching a group with flags.
+    reaching a group with flags. `cluster.me` is empty on a host that shares the group's file and
+    does not say which replica it is.
     """
     from fusee.runtime.config import EngineConfig
 
     meta: dict[str, Any] = click.get_current_context().meta
     if _DEFAULTS not in meta:
         try:
-            meta[_DEFAULTS] = loaded_config().config
+            meta[_DEFAULTS] = loaded_config(for_client=True).config
         except ConfigError as error:
             if _FILE in meta:
                 raise

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import functools
+import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -255,7 +257,7 @@ _tls_ca = _file_option("tls-ca", "The cluster's authority (PEM).")
 def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:
     if certificate is None and key is None and authority is None:
         cluster = config_defaults().cluster
-        files = None if cluster is None else cluster.tls_files()
+        files = None if cluster is None else _configured_tls_files(cluster)
     elif certificate is None or key is None or authority is None:
         raise click.UsageError("--tls-cert, --tls-key and --tls-ca belong together")
     else:
@@ -264,6 +266,22 @@ def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) 
         return None if files is None else Tls(TlsFiles(*files))
     except TlsRefused as error:
         raise CommandFailed(ExitCode.NOT_AUTHORISED, str(error)) from None
+
+
+def _configured_tls_files(cluster: ClusterConfig) -> tuple[Path, Path, Path] | None:
+    """Return this replica's TLS files or, without `me`, those of any member that this user has."""
+    if cluster.me:
+        return cluster.tls_files()
+    for name in cluster.replicas:
+        files = dataclasses.replace(cluster, me=name).tls_files()
+        if files is None or all(os.access(file, os.R_OK) for file in files):
+            return files
+    place = cluster.certificates or "the configuration"
+    raise CommandFailed(
+        ExitCode.NOT_AUTHORISED,
+        f"{place} has no certificate, key and authority of a replica that this user can read;"
+        " run this as the engine's user, or give --tls-cert, --tls-key and --tls-ca",
+    )
 
 
 def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:

@@ -59,9 +59,16 @@ class _Entry:
 
 
 def load_config(
-    file: StrPath | None = None, environment: Mapping[str, str] = os.environ
+    file: StrPath | None = None,
+    environment: Mapping[str, str] = os.environ,
+    *,
+    for_client: bool = False,
 ) -> LoadedConfig:
-    """Read the configuration; `file` replaces the one that would be found. Raises `ConfigError`."""
+    """Read the configuration; `file` replaces the one that would be found. Raises `ConfigError`.
+
+    `for_client` is for a program that talks to a group without being a replica: `cluster.me` may
+    then be missing, and is empty in that case.
+    """
     path = _find_file(file, environment)
     entries = [*(_file_entries(path) if path else ()), *_environment_entries(environment)]
     winners = {entry.setting.key: entry for entry in entries}
@@ -71,7 +78,7 @@ def load_config(
         except (ValueError, TypeError) as error:
             raise ConfigError(f"{entry.origin}: {error}") from None
     values = {key: entry.value for key, entry in winners.items() if "." not in key}
-    config = EngineConfig(**values, cluster=_cluster_of(winners))
+    config = EngineConfig(**values, cluster=_cluster_of(winners, for_client))
     origins = {key: entry.origin for key, entry in winners.items()}
     return LoadedConfig(config, path, origins, tuple(_misspelt_variables(environment)))
 
@@ -83,10 +90,13 @@ def _find_file(file: StrPath | None, environment: Mapping[str, str]) -> Path | N
     return next((path for path in DEFAULT_FILES if os.path.exists(path)), None)
 
 
-def _cluster_of(entries: Mapping[str, _Entry]) -> ClusterConfig | None:
+def _cluster_of(entries: Mapping[str, _Entry], for_client: bool) -> ClusterConfig | None:
     own = {key: entry for key, entry in entries.items() if key.startswith(f"{CLUSTER}.")}
     if not own:
         return None
+    if for_client:
+        me = SETTINGS[f"{CLUSTER}.me"]
+        own.setdefault(me.key, _Entry(me, "", DEFAULT_ORIGIN))
     for setting in SETTINGS.values():
         if setting.is_required and setting.key not in own:
             first = next(iter(own.values()))
