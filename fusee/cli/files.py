@@ -20,6 +20,7 @@ from fusee.admin.messages import (
     Signalled,
 )
 from fusee.api.requests import Delete, Request, Signal
+from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.embed.assembly import assemble_directory
 from fusee.embed.engine import Engine
 from fusee.embed.programs import Registry
@@ -27,6 +28,7 @@ from fusee.engine.listing import Found, RunCount, Wanted
 from fusee.engine.messages import not_found
 from fusee.engine.tree import grow
 from fusee.engine.views import describe, journal
+from fusee.node.offline import read_superblock
 from fusee.node.offline_runs import OfflineDirectory, OfflineRuns
 from fusee.store.finder import Finder
 
@@ -122,6 +124,8 @@ def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
 
 
 def _opened(directory: Path, request: Request[A]) -> A:
+    if read_superblock(directory).is_of_group:
+        raise CommandFailed(ExitCode.REFUSED, "only its group can change the runs of a replica")
     # Without a socket: who asks this short-lived owner for more than it knows would be misled.
     engine = Engine(functools.partial(assemble_directory, directory), Registry(()), has_admin=False)
 

@@ -23,7 +23,7 @@ from fusee.cli.options import dir_option, timeout_option
 from fusee.cli.remote import ask_replicas
 from fusee.io.directory import LockHolder
 from fusee.io.holder import find_holder
-from fusee.node.offline import DirectoryChanged, check_directory
+from fusee.node.offline import DirectoryChanged, check_directory, read_superblock
 
 A = TypeVar("A", bound=Answer)
 T = TypeVar("T")
@@ -68,7 +68,7 @@ class Target(msgspec.Struct, frozen=True):
                     raise _silent(self.directory, holder) from None
                 if holder is None:
                     try:
-                        return otherwise()
+                        return self._without_owner(otherwise)
                     except (DirectoryChanged, DirectoryLocked):
                         if time.monotonic() >= deadline:
                             raise
@@ -87,6 +87,21 @@ class Target(msgspec.Struct, frozen=True):
             if failure.exit_code == ExitCode.UNKNOWN:
                 failure = CommandFailed(ExitCode.UNKNOWN, f"{failure.message}; {advice}")
             raise failure from error
+
+    def _without_owner(self, otherwise: Callable[[], T]) -> T:
+        """Call `otherwise`. If it needs an engine and the directory is a replica's, name --seed."""
+        try:
+            return otherwise()
+        except CommandFailed as error:
+            members = read_superblock(self.directory).members
+            if not members:
+                raise
+            seeds = ",".join(member.address for member in members)
+            raise CommandFailed(
+                ExitCode(error.exit_code),
+                f"{self.directory} belongs to a replica that is not running, and this command needs"
+                f" its group: use --seed {seeds} instead of --dir",
+            ) from error
 
     def _ask_owner(self, request: Request) -> Answer:
         with Owner.connect(self.directory, self.timeout_s) as owner:
