@@ -63,8 +63,9 @@ def start(
 ) -> None:
     """Start a run of WORKFLOW, by default of its newest version; return once that is durable.
 
-    JSON is an object with the workflow's arguments by name, such as '{"order": {"qty": 2}}'; -
-    reads it from stdin. The engine checks it against the workflow's types first.
+    JSON is an object with the workflow's arguments by name, such as '{"order": {"qty": 2}}'.
+    @FILE reads it from a file, and - from stdin. The engine first checks it against the workflow's
+    types.
     """
 
     def no_owner() -> NoReturn:

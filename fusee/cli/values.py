@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+import ast
+import codecs
+import json
+import os
+import re
+import shlex
 import sys
+import warnings
+from itertools import accumulate
 from typing import Any
 
 import click
@@ -11,22 +19,105 @@ import msgspec
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.payload import codec_for
 
+JSON_DEPTH_MAX = 400
+"""How deep arrays and objects may be nested. Encoding takes two Python frames for each level."""
+_SHOWN_MAX = 500
+"""Up to this length, an error shows how the text is spelled in JSON."""
+_STRING_OR_BRACKET = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
+_DEPTH_CHANGE = {"[": 1, "{": 1, "]": -1, "}": -1}
+_JSON_CONSTANTS = {"true": True, "false": False, "null": None, "none": None}
+_STRAIGHT_QUOTES = str.maketrans("“”„‘’", '"""\'\'')
+
 
 def payload_of(value: str | None) -> bytes:
-    """Return the payload of a JSON text: the same bytes as the value sent from Python."""
+    """Return the payload of a JSON argument: the same bytes as the value sent from Python.
+
+    The argument is a JSON text, `@FILE`, or `-` for standard input.
+    """
     if value is None:
         return b""
-    text = sys.stdin.read(PAYLOAD_BYTES_MAX + 1) if value == "-" else value
-    if len(text) > PAYLOAD_BYTES_MAX:
-        raise click.BadParameter(
-            f"it is over the limit of {PAYLOAD_BYTES_MAX} bytes; send a reference to the data",
-            param_hint="JSON",
+    text = _text_of(value)
+    changes = (_DEPTH_CHANGE.get(token, 0) for token in _STRING_OR_BRACKET.findall(text))
+    if (depth := max(accumulate(changes), default=0)) > JSON_DEPTH_MAX:
+        raise _refusal(
+            f"it is nested {depth:,} levels deep, over the limit of {JSON_DEPTH_MAX}; flatten it"
         )
     try:
         parsed = msgspec.json.decode(text)
     except (msgspec.DecodeError, UnicodeError) as error:
-        raise click.BadParameter(
-            f"{text[:60]!r} is not JSON ({error}); a text is written '\"like this\"'",
-            param_hint="JSON",
-        ) from None
+        raise _refusal(f"{text[:60]!r} is not JSON ({error}); {_advice(text.strip())}") from None
     return codec_for(Any, where="the value").encode(parsed)
+
+
+def _refusal(problem: str) -> click.BadParameter:
+    return click.BadParameter(problem, param_hint="JSON")
+
+
+def _check_size(size: int) -> None:
+    if size > PAYLOAD_BYTES_MAX:
+        raise _refusal(
+            f"it is over the limit of {PAYLOAD_BYTES_MAX} bytes; send a reference to the data"
+        )
+
+
+def _text_of(value: str) -> str:
+    if value in ("-", "@-"):
+        return _decoded(sys.stdin.buffer.read(PAYLOAD_BYTES_MAX + 1), "standard input")
+    if value.startswith("@"):
+        path = os.path.expanduser(value[1:])  # A shell does not expand `~` behind `@`.
+        try:
+            with open(path, "rb") as file:
+                return _decoded(file.read(PAYLOAD_BYTES_MAX + 1), f"the file {path!r}")
+        except OSError as error:
+            raise _refusal(
+                f"cannot read the file {path!r}: {error.strerror}; a text that begins with @ is"
+                " written '\"@like this\"'"
+            ) from None
+    _check_size(len(value))
+    return value.removeprefix("\N{BYTE ORDER MARK}")  # As from "$(cat FILE)".
+
+
+def _decoded(data: bytes, source: str) -> str:
+    """Decode UTF-8, or the UTF-16 that Windows PowerShell writes, without a byte order mark."""
+    _check_size(len(data))
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        text = data.decode("utf-16" if is_utf16 else "utf-8-sig")
+    except UnicodeDecodeError as error:
+        raise _refusal(f"{source} is not UTF-8 at byte {error.start}; save it as UTF-8") from None
+    if not text.strip():
+        raise _refusal(f"{source} is empty; write null, or leave the argument out")
+    return text
+
+
+def _advice(text: str) -> str:
+    """Say how to write a text that is not JSON. The guess is only shown, and never sent."""
+    if len(text) <= _SHOWN_MAX:
+        for candidate in (text, text.translate(_STRAIGHT_QUOTES)):
+            if spelling := _json_of_python(candidate):
+                return f"in JSON it is written {shlex.quote(spelling)}"
+        if os.path.isfile(text):
+            return f"to read that file, write {shlex.quote('@' + text)}"
+    if text.startswith(("{", "[")):
+        return 'keys and texts take double quotes, as in \'{"a": [true, null, "text"]}\''
+    return "a text is written '\"like this\"'"
+
+
+class _JsonConstants(ast.NodeTransformer):
+    """Lets a Python literal contain `true`, `false` and `null`, in any case."""
+
+    def visit_Name(self, node: ast.Name) -> ast.expr:
+        name = node.id.lower()
+        return ast.Constant(_JSON_CONSTANTS[name]) if name in _JSON_CONSTANTS else node
+
+
+def _json_of_python(text: str) -> str | None:
+    """Return the JSON for a Python literal, or None if the text is none or JSON lacks its type."""
+    try:
+        with warnings.catch_warnings(action="ignore"):  # About unknown escapes in strings.
+            tree = ast.parse(text, mode="eval")
+        value = ast.literal_eval(_JsonConstants().visit(tree))
+        spelling = json.dumps(value, allow_nan=False, ensure_ascii=False)
+    except (SyntaxError, ValueError, TypeError, RecursionError, MemoryError):
+        return None
+    return spelling if spelling.isprintable() else json.dumps(value)
