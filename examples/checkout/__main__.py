@@ -191,7 +191,7 @@ def main() -> int:
         return 130
     except TimeoutError:
         print(f"\nthe orders did not finish within {DEADLINE_S:g} s", file=sys.stderr)
-    except DemoBroken as error:
+    except (DemoBroken, orders.BadOrders) as error:
         print(f"\n{error}", file=sys.stderr)
     return 1
 
