@@ -19,7 +19,7 @@ from fusee.base.durations import seconds
 from fusee.cli.exits import CommandFailed, ExitCode, failure_of
 from fusee.cli.finding import Listing, is_there, parsed
 from fusee.cli.options import SECONDS_MAX
-from fusee.cli.output import print_note
+from fusee.cli.output import print_note, visible
 from fusee.search.expressions import as_of, text_of
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ def each(
     where, due_s = "", time.monotonic()
     try:
         for name, run in runs:
-            where = f", at {name}"
+            where = f", at {visible(name)}"
             time.sleep(max(0.0, due_s - time.monotonic()))
             due_s = max(due_s + pause_s, time.monotonic())
             try:

@@ -8,7 +8,6 @@ import time
 from typing import TYPE_CHECKING
 
 import click
-import msgspec
 
 from fusee.admin.asked import Heard
 from fusee.admin.caller import NoAnswer, ask, ask_group
@@ -101,7 +100,7 @@ def _print_look(
     if output == JSON:
         document = silence_document(asked) if view is None else document_of(view)
         if watches:
-            click.echo(msgspec.json.encode(document))
+            print_json(document, one_line=True)
             sys.stdout.flush()
         else:
             print_json(document)

@@ -17,6 +17,7 @@ from fusee.base.errors import (
     EngineError,
     FuseeError,
 )
+from fusee.base.escapes import escape_message
 from fusee.node.offline import DirectoryChanged, NoFuseeDirectory
 
 
@@ -94,7 +95,7 @@ def failure_of_refusal(refused: Refused, *, changes: bool) -> CommandFailed:
         code = ExitCode.REFUSED
     if code is ExitCode.UNKNOWN and not changes:
         code = ExitCode.UNAVAILABLE
-    return CommandFailed(code, refused.text, refused.kind)
+    return CommandFailed(code, escape_message(refused.text), refused.kind)
 
 
 def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | None:
@@ -128,4 +129,4 @@ def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | No
             return CommandFailed(ExitCode.REFUSED, f"{error.filename}: {error.strerror}")
         case _:
             return None
-    return CommandFailed(code, str(error))
+    return CommandFailed(code, escape_message(str(error)))

@@ -18,7 +18,7 @@ from fusee.cli.group_output import document_of, print_replicas
 from fusee.cli.group_target import GroupTarget, founded, group_options, no_replica
 from fusee.cli.moving import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.options import output_option
-from fusee.cli.output import JSON, TSV, print_json
+from fusee.cli.output import JSON, TSV, print_json, visible
 
 if TYPE_CHECKING:
     from fusee.admin.candidates import Loss
@@ -51,7 +51,9 @@ def _one_replica(command: F) -> F:
         view = founded(target.look())
         replica = view.named(name or target.own_name)
         if replica is None and not name and not target.own_name:
-            raise click.UsageError("name the replica: --replica, or --dir without --seed")
+            raise click.UsageError(
+                "name the replica: --replica, or FUSEE_CLUSTER_ME or --dir without --seed"
+            )
         if replica is None:
             raise no_replica(view, name or target.own_name)
         return command(*args, target=target, view=view, replica=replica, **kwargs)
@@ -71,7 +73,7 @@ def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: s
     else:
         print_replicas([replica])
         if replica.text:
-            click.echo(replica.text)
+            click.echo(visible(replica.text))
         if replica.refused:
             counts = (f"{reason} {count:,}" for reason, count in sorted(replica.refused.items()))
             click.echo(f"connections refused: {', '.join(counts)}")

@@ -7,6 +7,7 @@ from users, so control characters are shown and never sent to a terminal.
 
 from __future__ import annotations
 
+import re
 import sys
 import unicodedata
 from datetime import UTC
@@ -14,6 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
+
+from fusee.base.escapes import escape_json
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -23,15 +26,30 @@ TABLE, JSON, TSV = "table", "json", "tsv"
 FORMATS = (TABLE, JSON, TSV)
 COLUMN_WIDTH_MAX = 160
 """Up to here columns are padded to their widest cell."""
+_FORMULA = re.compile(r'(?!-(?:[0-9][0-9,.]*)?$)[ "]*[=+\-@]')
+"""The start of a cell that a spreadsheet would evaluate, even after it has removed the quotes. A
+negative number and the `-` that stands for no value are not formulas."""
 
 
-def print_json(document: Any) -> None:
+def print_json(document: Any, *, one_line: bool = False) -> None:
     """Print one JSON document."""
-    click.echo(msgspec.json.format(msgspec.json.encode(document), indent=2))
+    data = msgspec.json.encode(document)
+    click.echo(escape_json((data if one_line else msgspec.json.format(data, indent=2)).decode()))
+
+
+def print_json_cell(payload: bytes) -> None:
+    """Print a JSON value as the only cell of a TSV table: still exact, and never a formula."""
+    text = escape_json(payload.decode())
+    if text.startswith('"') and _FORMULA.match(text):
+        text = f'"\\u{ord(text[1]):04x}{text[2:]}'
+    click.echo(text)
 
 
 def print_tsv(header: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    r"""Print a header and rows. Tabs, line breaks and backslashes in cells become \t, \n, \\."""
+    r"""Print a header and rows. Tabs, line breaks and backslashes in cells become \t, \n, \\.
+
+    A cell that a spreadsheet would take for a formula gets an apostrophe in front.
+    """
     for row in (header, *rows):
         click.echo("\t".join(_escaped(cell) for cell in row))
 
@@ -61,6 +79,11 @@ def print_table(
 def print_note(text: str) -> None:
     """Print what is not part of the answer: on stderr, so that a pipe reads only the answer."""
     click.echo(f"note: {visible(text)}", err=True)
+
+
+def print_warning(text: str) -> None:
+    """Print a warning on stderr."""
+    click.echo(f"fusee: warning: {visible(text)}", err=True)
 
 
 def visible(text: str) -> str:
@@ -111,5 +134,5 @@ def _written(character: str) -> str:
 
 
 def _escaped(cell: str) -> str:
-    text = cell.replace("\\", "\\\\")
-    return "".join(c if c.isprintable() or c == " " else _written(c) for c in text)
+    text = visible(cell.replace("\\", "\\\\"))
+    return f"'{text}" if _FORMULA.match(text) else text

@@ -30,7 +30,7 @@ from fusee.cli.options import (
     run_argument,
     run_option,
 )
-from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv
+from fusee.cli.output import JSON, TSV, print_json, print_json_cell, print_note, print_tsv
 from fusee.cli.runs_start import start
 from fusee.cli.show import JOURNAL_HEADER, journal_cells, print_run
 from fusee.cli.target import Target, target_options
@@ -114,7 +114,7 @@ def signal(
     target: Target,
     output: str,
 ) -> None:
-    """Send signal NAME to a run, with a JSON value (- reads it from stdin).
+    """Send signal NAME to a run, with a JSON value (@FILE reads it from a file, - from stdin).
 
     Returns once the signal is durable, also when no process has the directory open: the run
     sees it when one does. With --query it goes to all running runs that match, and there is no ID.
@@ -174,7 +174,10 @@ def query(
     target: Target,
     output: str,
 ) -> None:
-    """Ask query NAME of a run, with a JSON input (- reads it from stdin); print its answer."""
+    """Ask query NAME of a run, and print its answer.
+
+    JSON is the query's input; @FILE reads it from a file, and - from stdin.
+    """
 
     def nobody() -> Answered:
         raise CommandFailed(
@@ -187,9 +190,9 @@ def query(
     answer = target.ask(request, Answered, nobody)
     payload = answer.payload or b"null"
     if output == TSV:
-        click.echo(payload)
+        print_json_cell(payload)
     else:
-        click.echo(msgspec.json.format(payload, indent=2))
+        print_json(msgspec.Raw(payload))
 
 
 def _send(target: Target, request: SendSignal) -> Signalled:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from fusee.base.escapes import escape_message
 from fusee.cli.output import duration, print_table, timestamp, visible
 
 if TYPE_CHECKING:
@@ -66,11 +67,11 @@ def journal_cells(entry: JournalEntry) -> tuple[str, ...]:
 
 
 def _print_head(info: RunInfo) -> None:
-    name = f"{visible(info.id)}/{info.ordinal}  {info.workflow}@{info.version}  {info.status}"
+    name = visible(f"{info.id}/{info.ordinal}  {info.workflow}@{info.version}  {info.status}")
     if info.held is None:
         click.echo(f"{name} as run {info.continued_as}" if info.continued_as else name)
     else:
-        first, *rest = (info.held_text or info.held).splitlines()
+        first, *rest = escape_message(info.held_text or info.held).splitlines()
         click.echo(f"{name}, held ({info.held}): {visible(first)}")
         for line in rest:
             click.echo(visible(line))

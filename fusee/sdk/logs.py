@@ -1,4 +1,4 @@
-"""Loggers that never fail whoever logs.
+"""Loggers that never fail whoever logs, and whose lines cannot be forged by the text in them.
 
 A handler or a filter of the application may raise: its log server is away, or it expects other
 arguments. What follows a line here is a gate that opens or a result that is recorded, and a run
@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
-from traceback import print_exc
+from traceback import format_exception, print_exc
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.escapes import escape_message
 from fusee.base.exits import pass_on_exit
 
 if TYPE_CHECKING:
@@ -34,6 +35,20 @@ class _Unfailing(_Adapter):
                     print_exc()
 
 
+def _escape_record(record: logging.LogRecord) -> bool:
+    """Escape the control characters in a record. A record without any keeps its arguments."""
+    message = record.getMessage()
+    if (escaped := escape_message(message)) != message:
+        record.msg, record.args = escaped, ()
+    if record.exc_info and record.exc_info[1] is not None:
+        parts = [part.strip("\n") for part in format_exception(record.exc_info[1])]
+        if (escaped_parts := [escape_message(part) for part in parts]) != parts:
+            record.exc_text = "\n".join(escaped_parts)  # Formatters print this if it is set.
+    return True
+
+
 def logger(name: str) -> _Unfailing:
     """Return the logger of a name."""
-    return _Unfailing(logging.getLogger(name), None)
+    named = logging.getLogger(name)
+    named.addFilter(_escape_record)
+    return _Unfailing(named, None)

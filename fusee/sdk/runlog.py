@@ -51,7 +51,8 @@ class RunLog:
                 continue
             error = context.get("exception")
             trace = _trace_of(error) if error is not None else ""
-            self.error("%s", f"{context.get('message')}\n{trace}".rstrip())
+            text = f"{context.get('message')}\n{trace}".rstrip()
+            self.error("%s", text.replace("\n", "\n  "))  # The log escapes unindented lines.
 
     def log(self, level: int, message: str, *args: Any) -> None:
         """Write one line at a level of the logging module."""
