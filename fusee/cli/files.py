@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import functools
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -19,7 +20,8 @@ from fusee.admin.messages import (
     Shown,
     Signalled,
 )
-from fusee.api.requests import Delete, Request, Signal
+from fusee.api.requests import Caller, Delete, Show, Signal
+from fusee.base.errors import RunNotFound
 from fusee.cli.exits import CommandFailed, ExitCode
 from fusee.embed.assembly import assemble_directory
 from fusee.embed.engine import Engine
@@ -27,7 +29,7 @@ from fusee.embed.programs import Registry
 from fusee.engine.listing import Found, RunCount, Wanted
 from fusee.engine.messages import not_found
 from fusee.engine.tree import grow
-from fusee.engine.views import describe, journal
+from fusee.engine.views import RunInfo, describe, journal
 from fusee.node.offline import read_superblock
 from fusee.node.offline_runs import OfflineDirectory, OfflineRuns
 from fusee.store.finder import Finder
@@ -112,18 +114,29 @@ def _grown(table: RunTable, root: Run | Finished) -> Grown:
         return Grown(grown.value)
 
 
-def signal_files(directory: Path, request: SendSignal) -> Signalled:
-    """Open the directory without any code, append a signal, close it."""
-    signal = Signal(request.id, request.ordinal, request.name, request.payload, request.signal_id)
-    return Signalled(_opened(directory, signal))
+def signal_files(
+    directory: Path, request: SendSignal, on_described: Callable[[RunInfo], object]
+) -> Signalled:
+    """Open the directory without any code, append a signal, describe its run, close it."""
+
+    async def send(client: Caller) -> bool:
+        value_differs = await client.call(
+            Signal(request.id, request.ordinal, request.name, request.payload, request.signal_id)
+        )
+        with suppress(RunNotFound):  # A repeated signal is acknowledged by an earlier run, too.
+            on_described((await client.call(Show(request.id, None)))[0])
+        return value_differs
+
+    return Signalled(_opened(directory, send))
 
 
 def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
     """Open the directory without any code, delete a run, close it."""
-    return RunDeleted(_opened(directory, Delete(request.id, request.ordinal)))
+    delete = Delete(request.id, request.ordinal)
+    return RunDeleted(_opened(directory, lambda client: client.call(delete)))
 
 
-def _opened(directory: Path, request: Request[A]) -> A:
+def _opened(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
     if read_superblock(directory).is_of_group:
         raise CommandFailed(ExitCode.REFUSED, "only its group can change the runs of a replica")
     # Without a socket: who asks this short-lived owner for more than it knows would be misled.
@@ -131,6 +144,6 @@ def _opened(directory: Path, request: Request[A]) -> A:
 
     async def carry() -> A:
         async with engine:
-            return await engine.life.client.call(request)
+            return await act(engine.life.client)
 
     return asyncio.run(carry())

@@ -35,8 +35,11 @@ from fusee.cli.runs_start import start
 from fusee.cli.show import JOURNAL_HEADER, journal_cells, print_run
 from fusee.cli.target import Target, target_options
 from fusee.cli.tree import tree
+from fusee.cli.unread_signals import describe_newest_run, warn_if_unread
 from fusee.cli.values import payload_of
 from fusee.cli.watch import watch
+from fusee.engine.views import RunInfo
+from fusee.record.exact import plain_payload
 
 
 @click.group()
@@ -118,6 +121,8 @@ def signal(
 
     Returns once the signal is durable, also when no process has the directory open: the run
     sees it when one does. With --query it goes to all running runs that match, and there is no ID.
+    A signal that the run is not waiting for, or whose value has the wrong type, stays buffered; a
+    warning then names what the run waits for.
     """
     expected = ("name", "value") if query is not None else ("id", "name", "value")
     if not len(expected) - 1 <= len(words) <= len(expected):
@@ -127,16 +132,24 @@ def signal(
     unique = signal_id or uuid.uuid4().hex
     if query is None:
         workflow_id = RUN_ID.convert(given["id"], None, ctx)
-        answer = _send(target, SendSignal(workflow_id, name, payload, unique, ordinal))
+        answer = _send(target, SendSignal(workflow_id, name, payload, unique, ordinal), warns=True)
         _print_signalled(answer, unique, output)
         return
     if ordinal is not None:
         ctx.fail("--run names a run of one ID; with --query write run = 2")
+    sent = 0
+
+    def send(run: tuple[str, int]) -> None:
+        nonlocal sent
+        # A typo shows at the first run, early enough for Ctrl-C.
+        _send(target, SendSignal(run[0], name, payload, unique, run[1]), warns=sent == 0)
+        sent += 1
+
     done = for_each(
         target,
         Bulk(combined(query, "running", None), pause_s, is_agreed),
         f"send them signal {name!r}",
-        lambda run: _send(target, SendSignal(run[0], name, payload, unique, run[1])),
+        send,
         f"; to go on, repeat the command with --id {unique}, and no run gets the signal twice",
         follows_chains=True,
     )
@@ -188,21 +201,26 @@ def query(
 
     request = AskQuery(workflow_id, name, payload_of(value), ordinal)
     answer = target.ask(request, Answered, nobody)
-    payload = answer.payload or b"null"
+    payload = plain_payload(answer.payload) or b"null"
     if output == TSV:
         print_json_cell(payload)
     else:
         print_json(msgspec.Raw(payload))
 
 
-def _send(target: Target, request: SendSignal) -> Signalled:
+def _send(target: Target, request: SendSignal, *, warns: bool) -> Signalled:
+    """Send a signal. With `warns`, also tell if the run leaves it unread."""
     advice = (
         f"the signal may or may not be durable. Repeat it with --id {request.signal_id}:"
         " that is one signal, however often it is sent"
     )
-    return target.change(
-        request, Signalled, lambda: signal_files(target.directory, request), advice
+    offline: list[RunInfo] = []
+    answer = target.change(
+        request, Signalled, lambda: signal_files(target.directory, request, offline.append), advice
     )
+    if warns and (info := offline[0] if offline else describe_newest_run(target, request.id)):
+        warn_if_unread(info, request.signal_id)
+    return answer
 
 
 def _field(value: Any) -> str:

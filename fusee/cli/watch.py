@@ -7,7 +7,6 @@ from functools import partial
 from pathlib import Path
 
 import click
-import msgspec
 
 from fusee.admin.messages import AskRun, Shown
 from fusee.cli.exits import CommandFailed, ExitCode
@@ -19,7 +18,7 @@ from fusee.cli.options import (
     run_argument,
     run_option,
 )
-from fusee.cli.output import JSON, TSV, print_note, print_tsv, visible
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.target import Target, target_options
 from fusee.engine.views import PendingOperation, RunInfo, RunStatus
 
@@ -59,7 +58,7 @@ def watch(
         if line != said:
             said = line
             if output == JSON:
-                click.echo(msgspec.json.encode(info))
+                print_json(info, one_line=True)
             elif output == TSV:
                 print_tsv(line, ())
             else:

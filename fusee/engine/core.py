@@ -293,7 +293,7 @@ class Core:
             return
         text = f"run {run.key} is held ({held.reason}): {held.text}"
         if self.held_told == HELD_TOLD_MAX:
-            text += "\nIf more runs are held, `fusee runs list --status held` names them"
+            text += "\n  If more runs are held, `fusee runs list --status held` names them"
         self.gate.when(run.last_ticket, self.say, [(WARNING, text)])
 
     def hold_woken(self, run: Run, program: Program) -> None:

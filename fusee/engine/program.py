@@ -73,11 +73,20 @@ class PendingOp(Protocol):
     cancel_requested: bool
 
 
+class SignalType(Protocol):
+    """The type of value that a wait takes."""
+
+    @property
+    def label(self) -> str:
+        """The name of the type in messages."""
+        ...
+
+
 class Wait(PendingOp, Protocol):
     """One that waits for a signal."""
 
     @property
-    def codec(self) -> object:
+    def codec(self) -> SignalType | None:
         """Stands for the type that it waits for: waits with the same one read the same signals."""
         ...
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import uuid
 from datetime import datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import msgspec
 
@@ -42,6 +42,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
+    from fusee.engine.program import Wait
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
 
@@ -67,6 +68,17 @@ class PendingOperation(msgspec.Struct, frozen=True):
     attempt: int
     next_at: datetime | None = None
     last_error: str | None = None
+    value_type: str | None = None
+    """For a wait, the type of value that it takes. Known only while the code is in memory."""
+
+
+class UnreadSignal(msgspec.Struct, frozen=True):
+    """A signal that no wait has taken."""
+
+    name: str
+    signal_id: str
+    has_wrong_type: bool = False
+    """Whether a wait of its name could not decode it. Known only while the code is in memory."""
 
 
 class RunInfo(msgspec.Struct, frozen=True):
@@ -105,6 +117,7 @@ class RunInfo(msgspec.Struct, frozen=True):
     """The limits of the engine that answers; None where the files are read without one."""
     first_of_chain: int | None = None
     """The run of this ID that began the chain, where this one continues another. It may be gone."""
+    newest_unread_signal: UnreadSignal | None = None
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -183,6 +196,7 @@ def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInf
         held=held.reason if held else None,
         held_text=held.text if held else None,
         unread_signals=unread,
+        newest_unread_signal=_newest_unread(run, history),
         pending=[] if closed else _pending(run, history),
         error=_failure_text(closed.payload)
         if closed and closed.payload and _failed(closed)
@@ -198,6 +212,16 @@ def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInf
         journal_operations_max=None if limits is None else limits.operations,
         journal_bytes_max=None if limits is None else limits.size_bytes,
     )
+
+
+def _newest_unread(run: Run | Finished, history: History) -> UnreadSignal | None:
+    unread = history.unread()
+    if not unread:
+        return None
+    newest = unread[-1]
+    unfit = run.signals.unfit if isinstance(run, Run) and run.signals is not None else ()
+    has_wrong_type = any(signal.number == newest.number for signal in unfit)
+    return UnreadSignal(newest.name, newest.signal_id, has_wrong_type)
 
 
 def _signalled(history: History) -> list[str]:
@@ -264,6 +288,9 @@ def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
             continue  # The code cancelled it.
         failed = history.attempts.get(position)
         due_us = failed.due_us if failed else record.due_us
+        codec = None
+        if program is not None and record.op == OpKind.WAIT:
+            codec = cast("Wait", program.pending[position]).codec
         found.append(
             PendingOperation(
                 position,
@@ -272,6 +299,7 @@ def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
                 failed.attempt + 1 if failed else 1,
                 instant(due_us) if due_us else None,
                 _failure_text(failed.failure) if failed else None,
+                codec.label if codec is not None else None,
             )
         )
     return found
