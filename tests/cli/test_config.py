@@ -75,9 +75,30 @@ def test_a_broken_configuration_does_not_stop_a_command(fusee, file, shop_dir, m
     assert fusee("--config", file, "runs", "list").exit_code == 2
 
 
+def test_only_a_replica_needs_its_name_in_a_shared_file(fusee, file, shop_dir):
+    file.write_text('[cluster]\nreplicas = "a=127.0.0.1:1"\ncertificates = "tls"')
+
+    local = fusee("--config", file, "runs", "count", "--dir", shop_dir)
+    remote = fusee("--config", file, "cluster", "status")
+    checked = fusee("--config", file, "config", "check")
+
+    assert (local.stdout, remote.exit_code, checked.exit_code) == ("3\n", 8, 2)
+    assert f"{file.parent / 'tls'} has no certificate" in remote.stderr
+    assert "FUSEE_CLUSTER_ME" in checked.stderr
+
+
+def test_variables_take_durations_in_words_and_name_an_ambiguous_one(fusee):
+    good = fusee("config", "check", FUSEE_DRAIN="2 min", FUSEE_BLOCKED_AFTER="PT5S")
+    bad = fusee("config", "check", FUSEE_DRAIN="10M")
+
+    assert (good.exit_code, bad.exit_code) == (0, 2)
+    assert "FUSEE_DRAIN" in bad.stderr
+    assert "minutes or months" in bad.stderr
+
+
 @pytest.mark.real
 def test_run_serves_a_replica_that_commands_find_without_flags(fusee, start_fusee, file):
-    (port,) = free_ports(1)
+    port, unused = free_ports(2)
     tls = file.parent / "tls"
     assert fusee("cluster", "certs", tls, "a", "--cluster", "fusee").exit_code == 0
     file.write_text(
@@ -91,7 +112,18 @@ def test_run_serves_a_replica_that_commands_find_without_flags(fusee, start_fuse
     while (founded := fusee("--config", file, "cluster", "init")).exit_code == 7:
         pass  # The replica does not listen yet.
     status = fusee("cluster", "members", FUSEE_CONFIG=str(file))
+    shared = file.with_name("shared.toml")
+    shared.write_text(
+        f'[cluster]\ncertificates = "tls"\n'
+        f'replicas = "z=127.0.0.1:{unused}, a=fusee://127.0.0.1:{port},"'
+    )
+    without_me = [
+        fusee(*command.split(), FUSEE_CONFIG=str(shared))
+        for command in ("cluster members", "runs count", "node status")
+    ]
     process.send_signal(signal.SIGTERM)
 
     assert (founded.exit_code, status.exit_code, process.wait(300)) == (0, 0, 0)
     assert f"127.0.0.1:{port}" in status.stdout
+    assert [(one.exit_code, one.stderr) for one in without_me[:2]] == [(0, ""), (0, "")]
+    assert "name the replica: --replica" in without_me[2].stderr

@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import json
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.cli.output import cells_of, duration, print_table, print_tsv, timestamp, visible
+from fusee.cli.output import (
+    cells_of,
+    duration,
+    print_json,
+    print_json_cell,
+    print_table,
+    print_tsv,
+    timestamp,
+    visible,
+)
 
 
 def test_columns_are_as_wide_as_their_widest_cell(capsys):
@@ -41,6 +51,33 @@ def test_tsv_cells_never_break_their_line(rows):
     lines = out.getvalue().split("\n")[:-1]
     assert len(lines) == 1 + len(rows)
     assert all(line.count("\t") == 1 for line in lines)
+
+
+@pytest.mark.parametrize("cell", ["=1+1", "+49", "-2+3", "@SUM(A1)", " =1", '"=1+1"'])
+def test_a_formula_stays_text_in_tsv(capsys, cell):
+    print_tsv((cell,), ())
+    print_json_cell(json.dumps(cell).encode())
+
+    row, answer = capsys.readouterr().out.splitlines()
+    assert row == f"'{cell}"
+    assert answer.startswith('"\\')
+    assert json.loads(answer) == cell
+
+
+def test_what_is_no_formula_is_unchanged_in_tsv(capsys):
+    print_tsv(("-", "-1,200.5", "a=b", "checkout@1", ""), ())
+
+    assert capsys.readouterr().out == "-\t-1,200.5\ta=b\tcheckout@1\t\n"
+
+
+def test_json_is_exact_without_raw_control_characters(capsys):
+    text = "é\n\x1b\x7f\x9b\u2028\u202e"
+
+    print_json(text)
+
+    printed = capsys.readouterr().out.removesuffix("\n")
+    assert printed.isprintable()
+    assert json.loads(printed) == text
 
 
 @given(st.text())

@@ -101,4 +101,16 @@ async def test_every_command_works_through_any_replica_that_lives(fusee, tmp_pat
         stranger = await asyncio.to_thread(fusee, "runs", "count", *seeds)
         assert (missing.exit_code, stranger.exit_code) == (9, 7)
 
+        await runs("start", "checkout", "four", '{"sku": "tea"}')
+        while '"wait"' not in await runs("show", "four", "-o", "json"):
+            pass
+        typo = await asyncio.to_thread(fusee, "runs", "signal", "four", "reveiw", *seeds, **secured)
+        assert "the run waits for 'review' (bool)" in typo.stderr
+
+        stopped = "--dir", tmp_path / dead
+        for command, code in (("signal two review", 5), ("delete two", 5), ("query two cart", 4)):
+            refused = await asyncio.to_thread(fusee, "runs", *command.split(), *stopped)
+            assert refused.exit_code == code, refused.stderr
+            assert f"use --seed {','.join(group.addresses.values())}" in refused.stderr
+
     assert (await asyncio.to_thread(fusee, "runs", "count", *seeds, **secured)).exit_code == 7

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from examples.checkout import orders
 from examples.checkout.proofs import charged_twice, prove, read_calls, two_inputs, unfinished
 
@@ -92,3 +94,21 @@ def test_the_input_file_holds_a_few_hundred_orders_each_once() -> None:
 
     assert 300 <= len(ids) <= 400
     assert len(set(ids)) == len(ids)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("newline", ["\n", "\r\n", "\n \n"])
+def test_the_orders_are_the_same_however_an_editor_saves_them(tmp_path, encoding, newline) -> None:
+    text = orders.ORDERS_FILE.read_text() + "\n"
+    (tmp_path / "orders").write_bytes(text.replace("\n", newline).encode(encoding))
+
+    assert orders.load(tmp_path / "orders") == orders.load()
+
+
+def test_a_bad_line_is_named_by_its_number(tmp_path) -> None:
+    first = orders.ORDERS_FILE.read_text().partition("\n")[0]
+
+    for bad, problem in (("{}", "missing required field"), ("x", "malformed"), (first, "earlier")):
+        (tmp_path / "orders").write_text(f"{first}\n\n{bad}\n")
+        with pytest.raises(orders.BadOrders, match=f"line 3: .*{problem}"):
+            orders.load(tmp_path / "orders")
