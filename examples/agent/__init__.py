@@ -1,0 +1,1 @@
+"""A tool-calling agent loop that survives a kill. See README.md."""
