@@ -472,6 +472,9 @@ class Activation:
             return
         if op.kind is not OpKind.STEP or op.read_only:
             del self.pending[op.position]
+        if isinstance(op, StepOp) and self.machine.history is not None:
+            # It never starts, and stays in `cancelled` until the replay ends.
+            op.args, op.kwargs = (), {}
         self._note_cancelled(op)
 
     def _note_cancelled(self, op: AnyOp) -> None:
