@@ -46,10 +46,14 @@ class EngineCalls:
         """Return this engine with options for `start` and `run`.
 
         on_conflict: when a run of the ID is open: "fail", "use_existing",
-        "terminate_existing". reuse: when one has finished: "allow_failed_only", "allow",
-        "reject". version: of the workflow, default the one given. request_id: makes a
+        "terminate_existing". version: of the workflow, default the one given. request_id: makes a
         repeated start the same start. search: what new runs are found by from their start,
         `[customer.set("anna")]`; see `SearchKey`.
+
+        reuse: when the last run of the ID has ended. The default, "allow_failed_only", starts a new
+        run unless that one completed, whatever `on_conflict` says. The new run calls every step
+        again, with new idempotency keys. "reject" raises `AlreadyFinished` instead: use it for work
+        that must not happen twice, such as a payment. "allow" always starts a new run.
         """
         view = object.__new__(type(self))
         view.__dict__.update(self.__dict__)

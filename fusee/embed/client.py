@@ -232,6 +232,8 @@ class Client:
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
         admitted = await self._refusing(admission.start, self.core, workflow_id, started, policy)
+        if admitted.warning:
+            self._warn(admitted.warning)
         if admitted.input_differs:
             self._warn(f"start of {workflow_id!r}: the run that was found has another input")
         if request.is_acknowledged:

@@ -13,6 +13,7 @@ about itself (ID-2), whichever replica leads (K-1) and however little is left of
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, Literal
 
 import msgspec
@@ -20,11 +21,12 @@ import msgspec
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.messages import Refused, ticket_of
-from fusee.engine.run import Finished
+from fusee.engine.run import Finished, records_of
 from fusee.engine.turns import closed
+from fusee.journal.texts import operation_text
 from fusee.record.exact import is_same_payload
 from fusee.record.group import CLOSES, STARTS
-from fusee.record.kinds import Closed, Started, Status
+from fusee.record.kinds import SCHEDULED_READ_ONLY, Closed, OpKind, Scheduled, Started, Status
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
@@ -33,6 +35,8 @@ if TYPE_CHECKING:
 
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
 Reuse = Literal["allow_failed_only", "allow", "reject"]
+_NAMES_MAX = 5
+"""How many operations a warning names."""
 
 
 class StartPolicy(msgspec.Struct, frozen=True):
@@ -49,6 +53,8 @@ class Admitted(msgspec.Struct):
     ticket: Ticket
     started_by_me: bool
     input_differs: bool = False
+    warning: str = ""
+    """What the log should say about the start, if it may repeat the effects of an earlier run."""
 
 
 def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
@@ -69,11 +75,14 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
     if not isinstance(before, Finished) and before.is_open:
         return _conflict(core, before, started, policy)
     status = before.closed_status
+    assert status is not None, "a closed run has a final status"
     if policy.reuse == "allow" or (
         policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
     ):
-        return _begin(core, workflow_id, started)
-    assert status is not None, "a closed run has a final status"
+        admitted = _begin(core, workflow_id, started)
+        if status is not Status.COMPLETED:
+            admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
+        return admitted
     how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
     raise Refused(
         AlreadyFinished(
@@ -87,6 +96,40 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
 
 def _input_differs(recorded: Started, repeated: Started) -> bool:
     return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
+
+
+def _repeat_warning(before: Run | Finished, status: Status, ordinal: int) -> str:
+    """Return a warning if a run that did not complete may have had effects, else ""."""
+    try:
+        turns = records_of(before)
+    except (msgspec.MsgspecError, UnicodeDecodeError):  # A damaged journal must not stop a start.
+        turns = None
+    names = dict.fromkeys(
+        operation_text(record.op, record.name)
+        for turn in turns or ()
+        for record in turn
+        if isinstance(record, Scheduled) and _has_effects(record)
+    )
+    if names:
+        shown = ", ".join(islice(names, _NAMES_MAX))
+        more = len(names) - _NAMES_MAX
+        effects = f"after calling {shown}" + (f" and {more} more" if more > 0 else "")
+    elif turns is None or before.continues is not None:
+        effects = "and may have had effects"
+    else:
+        return ""
+    return (
+        f"run {before.workflow_id}/{ordinal} starts from the beginning. The previous run,"
+        f" {before.workflow_id}/{before.ordinal}, ended as {status.name.lower()} {effects}. The new"
+        " run has new idempotency keys, so those effects may happen twice; to refuse such a start,"
+        " use engine.options(reuse='reject')"
+    )
+
+
+def _has_effects(record: Scheduled) -> bool:
+    if record.op == OpKind.STEP:
+        return not record.flags & SCHEDULED_READ_ONLY
+    return record.op == OpKind.MESSAGE
 
 
 def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Admitted:
