@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from fusee.embed.cluster import Cluster
     from fusee.embed.engine import Engine
     from fusee.embed.handle import Run
+    from fusee.embed.sync import SyncEngine, SyncRun
     from fusee.engine.views import JournalEntry, RunInfo, RunStatus
     from fusee.record.failure import is_error
     from fusee.record.payload import register_type
@@ -137,6 +138,8 @@ __all__ = [
     "StepTimeout",
     "StillRunning",
     "StorageFull",
+    "SyncEngine",
+    "SyncRun",
     "UnknownHandler",
     "UnknownWorkflow",
     "Workflow",
@@ -157,6 +160,7 @@ _HOMES = {
     "fusee.embed.cluster": ("Cluster",),
     "fusee.embed.engine": ("Engine",),
     "fusee.embed.handle": ("Run",),
+    "fusee.embed.sync": ("SyncEngine", "SyncRun"),
     "fusee.engine.views": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.record.failure": ("is_error",),
     "fusee.record.payload": ("register_type",),

@@ -19,6 +19,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
+    DirectoryLocked,
     EngineError,
     OutcomeUnknown,
     UnknownWorkflow,
@@ -30,8 +31,10 @@ from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble
 from fusee.embed.calls import EngineCalls
 from fusee.embed.handle import Run
 from fusee.embed.life import Life
+from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.programs import Registry
+from fusee.embed.sync import SyncEngine
 from fusee.io.surroundings import Surroundings
 from fusee.io.wakeup import Wake, wake_loop
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
@@ -49,8 +52,24 @@ if TYPE_CHECKING:
 R = TypeVar("R")
 
 
+class _OpenState:
+    """What opening creates. Views from `options(...)` share it, even if they were made before."""
+
+    def __init__(self) -> None:
+        self.life: Life | None = None
+        self.founding: Founding | None = None
+        """What opens an engine whose group may be founded later."""
+        self.systemd: SystemdNotifier | None = None
+        self.health_server: HealthServer | None = None
+        self.bridge = LoopBridge()
+
+
 class Engine(EngineCalls):
-    """Runs workflows in this process, durably. Made by `Engine.open`, used with `async with`."""
+    """Runs workflows in this process, durably.
+
+    Create it with `Engine.open`, and enter it with `async with`. Code without an event loop enters
+    it with `with`, and makes its calls through `engine.sync`.
+    """
 
     def __init__(
         self,
@@ -69,15 +88,11 @@ class Engine(EngineCalls):
         self._registry = registry
         self._has_admin = has_admin
         self._surroundings = surroundings or Surroundings()
-        self._life: Life | None = None
+        self._state = _OpenState()
         self._opening = opening or Opening()
-        self._systemd: SystemdNotifier | None = None
-        self._health_server: HealthServer | None = None
         self._has_health_app = False
         self._options = StartOptions()
         self._joins_group = joins_group
-        self._founding: Founding | None = None
-        """What opens an engine whose group may be founded later."""
 
     @staticmethod
     def open(
@@ -166,10 +181,11 @@ class Engine(EngineCalls):
     # ------------------------------------------------------------ life
 
     async def __aenter__(self) -> Self:
-        if self._life is not None:
+        if self._state.life is not None:
             raise EngineError("this engine was opened before; call Engine.open again")
         loop = asyncio.get_running_loop()
-        self._life = Life(
+        self._state.bridge.attach(loop)
+        self._state.life = Life(
             loop,
             self._assemble,
             self._registry,
@@ -178,18 +194,21 @@ class Engine(EngineCalls):
             has_admin=self._has_admin,
         )
         if self._has_health_app or self.config.health is not False:
-            self._life.enable_metrics()
+            self._state.life.enable_metrics()
         self._serve_health()
         if self.config.systemd_notify:
-            self._systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
-            self._systemd.report_opening()
+            self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
+            self._state.systemd.report_opening()
         try:
-            await self._open(self._life)
-        except BaseException:
+            await self._open(self._state.life)
+        except BaseException as error:
             self._end_reports()
+            if isinstance(error, DirectoryLocked):  # Nothing was opened, so it may be tried again.
+                self._state.life = self._state.founding = None
+                self._state.bridge.attach(None)
             raise
-        if self._systemd is not None:
-            self._systemd.report_ready()
+        if self._state.systemd is not None:
+            self._state.systemd.report_ready()
         return self
 
     async def _open(self, life: Life) -> None:
@@ -199,8 +218,8 @@ class Engine(EngineCalls):
         # Loaded here: an engine that is alone has nobody to wait for.
         from fusee.embed.founding import Founding
 
-        self._founding = Founding(life, self._opening)
-        await self._founding.begin(is_ready=self.config.wait == "ready")
+        self._state.founding = Founding(life, self._opening)
+        await self._state.founding.begin(is_ready=self.config.wait == "ready")
 
     async def __aexit__(
         self,
@@ -209,6 +228,23 @@ class Engine(EngineCalls):
         trace: TracebackType | None,
     ) -> None:
         await self.close()
+
+    def __enter__(self) -> Self:
+        self.sync.open()
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        self.sync.close()
+
+    @property
+    def sync(self) -> SyncEngine:
+        """The same calls in blocking form, for threads that run no event loop."""
+        return SyncEngine(self, self._state.bridge)
 
     async def close(self, drain: Duration | None = None) -> None:
         """Close: no new work, running step functions finish up to `drain`, then are cut off.
@@ -220,27 +256,27 @@ class Engine(EngineCalls):
         The primary of a group hands over the lead first. All runs of the group wait for that, so
         functions get half of the drain; what is cut off runs again on the next primary.
         """
-        if self._life is not None:
-            if self._systemd is not None:
-                self._systemd.report_closing()
+        if self._state.life is not None:
+            if self._state.systemd is not None:
+                self._state.systemd.report_closing()
             try:
-                if self._founding is not None:
-                    await self._founding.end()
-                await self._life.close(seconds(self.config.drain if drain is None else drain))
+                if self._state.founding is not None:
+                    await self._state.founding.end()
+                await self._state.life.close(seconds(self.config.drain if drain is None else drain))
             finally:
                 self._end_reports()  # Last of all: probes are told that the engine closes.
 
     @property
     def stopped(self) -> BaseException | None:
         """What stopped the engine, None while it runs and after an ordinary close."""
-        return None if self._life is None else self._life.stopped
+        return None if self._state.life is None else self._state.life.stopped
 
     @property
     def life(self) -> Life:
         """The open parts of the engine, for the command line and for tests."""
-        if self._life is None or not self._life.was_opened:
-            raise EngineError("the engine is not open: use `async with Engine.open(...)`")
-        return self._life
+        if self._state.life is None or not self._state.life.was_opened:
+            raise EngineError(NOT_OPEN)
+        return self._state.life
 
     # ------------------------------------------------------------ health
 
@@ -254,7 +290,7 @@ class Engine(EngineCalls):
         from fusee.admin.health_app import HealthApp
 
         self._has_health_app = True
-        if (life := self._life) is not None:
+        if (life := self._state.life) is not None:
             if asyncio._get_running_loop() is life.loop:  # pyright: ignore[reportPrivateUsage]
                 life.enable_metrics()
             else:
@@ -265,7 +301,7 @@ class Engine(EngineCalls):
         # Loaded here: most engines are asked nothing, and need not pay for it.
         from fusee.embed.health import Observer
 
-        return Observer(self._opening, lambda: self._life, self._surroundings.clock, wake)
+        return Observer(self._opening, lambda: self._state.life, self._surroundings.clock, wake)
 
     def _serve_health(self) -> None:
         if (health := self.config.health) is not False:
@@ -273,13 +309,13 @@ class Engine(EngineCalls):
 
             server = HealthServer(self._observer(wake_loop(asyncio.get_running_loop())).look)
             server.open(*split_address("127.0.0.1" if health is True else health, HEALTH_PORT))
-            self._health_server = server
+            self._state.health_server = server
 
     def _end_reports(self) -> None:
-        if self._health_server is not None:
-            self._health_server.close()
-        if self._systemd is not None:
-            self._systemd.close()
+        if self._state.health_server is not None:
+            self._state.health_server.close()
+        if self._state.systemd is not None:
+            self._state.systemd.close()
 
     # ------------------------------------------------------------ calls
 
@@ -295,7 +331,7 @@ class Engine(EngineCalls):
         definition = self._registered(workflow)
         check_id(workflow_id, what="workflow ID")
         payload = definition.signature.check(args, kwargs)
-        life = self.life if self._founding is None else await self._founding.opened()
+        life = self.life if self._state.founding is None else await self._state.founding.opened()
         level = life.core.log.format_level  # Not known before the group exists.
         if level < NEWEST_LEVEL:
             payload = call_at_level(level, definition.signature.check, args, kwargs)
@@ -332,8 +368,8 @@ class Engine(EngineCalls):
         )
 
     def _client(self) -> Caller:
-        if self._founding is not None and not self._founding.is_over:
-            return self._founding
+        if self._state.founding is not None and not self._state.founding.is_over:
+            return self._state.founding
         return self.life.client
 
     def _registered(self, workflow: Workflow[Any, Any]) -> Workflow[Any, Any]:

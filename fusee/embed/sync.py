@@ -1,0 +1,204 @@
+"""`engine.sync`: the calls of an engine for code without an event loop.
+
+Each method blocks until its namesake on `Engine` or `Run` has ended on the engine's loop.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overload
+
+from fusee.base.durations import seconds
+from fusee.base.errors import AlreadyFinished, AlreadyRunning
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterable
+
+    from fusee.embed.engine import Engine
+    from fusee.embed.handle import Run
+    from fusee.embed.lists import RunList
+    from fusee.embed.loop_bridge import LoopBridge
+    from fusee.engine.admission import OnConflict, Reuse
+    from fusee.engine.listing import RunCount
+    from fusee.engine.tree import RunTree
+    from fusee.engine.views import JournalEntry, RunInfo, RunRow
+    from fusee.sdk.messages import Asking, Sending
+    from fusee.sdk.retry import Duration
+    from fusee.sdk.search import SearchChange
+    from fusee.sdk.workflow import Workflow
+
+P = ParamSpec("P")
+R = TypeVar("R")
+T = TypeVar("T")
+A = TypeVar("A")
+
+
+class SyncEngine:
+    """The blocking form of an engine, for Flask, Django and scripts. Get it as `engine.sync`.
+
+    Any number of threads may use it at once. Besides the errors of `Engine`, a call raises
+    `RuntimeError` in a thread that runs an event loop, and `ForkedEngine` in a process that was
+    forked after the engine was opened. Ctrl-C ends a wait, but never the run.
+    """
+
+    __slots__ = ("_bridge", "_engine")
+
+    def __init__(self, engine: Engine, bridge: LoopBridge) -> None:
+        self._engine = engine
+        self._bridge = bridge
+
+    def open(self, *, lock_timeout: Duration = 0) -> None:
+        """Open the engine on an event loop in a background thread; do nothing if it is open there.
+
+        The engine stays open until `close` is called or the main thread ends.
+
+        lock_timeout: how long to wait if another process has the directory, as the previous worker
+            of a web server does during a reload. After that, `DirectoryLocked` is raised.
+        """
+        self._bridge.open(self._engine, seconds(lock_timeout))
+
+    def close(self, drain: Duration | None = None) -> None:
+        """Close the engine; see `Engine.close`. Ctrl-C during the drain cuts the steps off."""
+        self._bridge.close(self._engine, None if drain is None else seconds(drain))
+
+    def options(
+        self,
+        *,
+        on_conflict: OnConflict | None = None,
+        reuse: Reuse | None = None,
+        version: str | None = None,
+        request_id: str | None = None,
+        search: Iterable[SearchChange] | None = None,
+    ) -> SyncEngine:
+        """Return this engine with options for `start` and `run`; see `Engine.options`."""
+        return self._engine.options(
+            on_conflict=on_conflict,
+            reuse=reuse,
+            version=version,
+            request_id=request_id,
+            search=search,
+        ).sync
+
+    def start(
+        self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
+    ) -> SyncRun[R]:
+        """Start a run and return once that is durable; see `Engine.start`."""
+        run = self._starting(lambda: self._engine.start(workflow, workflow_id, *args, **kwargs))
+        return SyncRun(run, self._bridge)
+
+    def run(
+        self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
+    ) -> R:
+        """Start a run and wait for its result; see `Engine.run`."""
+        return self._starting(lambda: self._engine.run(workflow, workflow_id, *args, **kwargs))
+
+    def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> SyncRun[R]:
+        """Return a handle of the newest run of an ID; see `Engine.get`."""
+        return SyncRun(self._engine.get(workflow, workflow_id), self._bridge)
+
+    def runs(
+        self,
+        query: str = "",
+        *,
+        match: Iterable[SearchChange] = (),
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> SyncRunList:
+        """Return an iterator of runs, the newest first; see `Engine.runs`."""
+        runs = self._engine.runs(query, match=match, limit=limit, cursor=cursor)
+        return SyncRunList(runs, self._bridge)
+
+    def count(self, query: str = "", *, match: Iterable[SearchChange] = ()) -> RunCount:
+        """Return how many runs match; see `Engine.count`."""
+        values = tuple(match)  # A lazy iterable, such as a query set, belongs to this thread.
+        return self._bridge.call(lambda: self._engine.count(query, match=values))
+
+    def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
+        """Return a run with the runs that it is linked with; see `Engine.tree`."""
+        return self._bridge.call(lambda: self._engine.tree(workflow_id, ordinal))
+
+    def delete(self, workflow_id: str, ordinal: int | None = None) -> bool:
+        """Delete a run that has ended; see `Engine.delete`."""
+        return self._bridge.call(lambda: self._engine.delete(workflow_id, ordinal))
+
+    def _starting(self, start: Callable[[], Awaitable[T]]) -> T:
+        try:
+            return self._bridge.call(start)
+        except (AlreadyRunning, AlreadyFinished) as error:
+            error.run = SyncRun[Any](error.run, self._bridge)
+            raise
+
+
+class SyncRun(Generic[R]):
+    """The blocking form of `Run`, with the same attributes and methods."""
+
+    __slots__ = ("_bridge", "_run", "id", "input_differs", "ordinal", "started_by_me")
+
+    def __init__(self, run: Run[R], bridge: LoopBridge) -> None:
+        self._run = run
+        self._bridge = bridge
+        self.id = run.id
+        self.ordinal = run.ordinal
+        self.started_by_me = run.started_by_me
+        self.input_differs = run.input_differs
+
+    def __repr__(self) -> str:
+        return repr(self._run)
+
+    def result(self, timeout: Duration | None = None) -> R:
+        """Wait for the run's result; see `Run.result`."""
+        return self._bridge.call(lambda: self._run.result(timeout))
+
+    @overload
+    def signal(self, signal: Sending[None], /, *, signal_id: str | None = None) -> None: ...
+    @overload
+    def signal(self, signal: Sending[T], value: T, /, *, signal_id: str | None = None) -> None: ...
+    @overload
+    def signal(
+        self, signal: str, value: Any = None, /, *, signal_id: str | None = None
+    ) -> None: ...
+    def signal(self, signal: Any, value: Any = None, /, *, signal_id: str | None = None) -> None:
+        """Send a signal and return once it is durable; see `Run.signal`."""
+        self._bridge.call(lambda: self._run.signal(signal, value, signal_id=signal_id))
+
+    @overload
+    def query(self, query: Asking[None, A], /) -> A: ...
+    @overload
+    def query(self, query: Asking[T, A], value: T, /) -> A: ...
+    @overload
+    def query(self, query: str, value: Any = None, /) -> Any: ...
+    def query(self, query: Any, value: Any = None, /) -> Any:
+        """Ask the run a question; see `Run.query`."""
+        ask: Callable[[Any, Any], Awaitable[Any]] = self._run.query
+        return self._bridge.call(lambda: ask(query, value))
+
+    def describe(self) -> RunInfo:
+        """Return the state of the run; see `Run.describe`."""
+        return self._bridge.call(self._run.describe)
+
+    def journal(self, *, full_inputs: bool = False) -> list[JournalEntry]:
+        """Return the operations of the run; see `Run.journal`."""
+        return self._bridge.call(lambda: self._run.journal(full_inputs=full_inputs))
+
+
+class SyncRunList:
+    """Runs that match a query, read page by page: `for row in engine.sync.runs(...)`."""
+
+    __slots__ = ("_bridge", "_runs")
+
+    def __init__(self, runs: RunList, bridge: LoopBridge) -> None:
+        self._runs = runs
+        self._bridge = bridge
+
+    @property
+    def cursor(self) -> str | None:
+        """Where the next list of this query continues; None if there are no more runs."""
+        return self._runs.cursor
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> RunRow:
+        row = self._bridge.call(lambda: anext(self._runs, None))
+        if row is None:
+            raise StopIteration
+        return row
