@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import ast
+import inspect
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
+
+from fusee.io.methods import sync_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -131,3 +134,20 @@ def test_the_checks_see_what_they_are_for() -> None:
         "line 2: stop: return",
         "line 3: _quiet: return",
     ]
+
+
+def plain_flushes(source: str) -> list[int]:
+    """Return the lines that use a flush which is not durable on macOS."""
+    return [
+        node.lineno
+        for node in ast.walk(ast.parse(source))
+        if (isinstance(node, ast.Attribute) and node.attr in ("fsync", "fdatasync"))
+        or (isinstance(node, ast.alias) and node.name in ("fsync", "fdatasync"))
+    ]
+
+
+def test_only_the_module_that_knows_each_system_flushes_files() -> None:
+    flushing = [path for path in PRODUCT if plain_flushes(path.read_text())]
+
+    assert flushing == [Path(inspect.getfile(sync_file))], "use sync_file"
+    assert plain_flushes("import os\nos.fsync(3)\nfrom os import fdatasync") != []

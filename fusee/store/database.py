@@ -21,6 +21,7 @@ from fusee.engine.fold import Fold, checksum_of, digest_of, no_pause
 from fusee.engine.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
 from fusee.store.attributes import ROWS_AT_ONCE_MAX
+from fusee.store.places import sync_directory_of
 from fusee.store.rows import (
     delete_runs,
     read_expired,
@@ -62,7 +63,7 @@ class Database:
         """Take the next committed batches, all or none.
 
         A savepoint is durable when this returns, and so is whatever was applied before it.
-        Raises `RunStoreDamaged` and `sqlite3.Error`; then nothing has changed.
+        Raises `RunStoreDamaged`, `sqlite3.Error` and `OSError`; then nothing has changed.
         """
         execute = self.connection.execute
         # Before each transaction, not after a savepoint: behind a commit nothing may fail.
@@ -70,6 +71,8 @@ class Database:
         execute("BEGIN IMMEDIATE")
         try:
             state = self._take(batches)
+            if is_savepoint:
+                sync_directory_of(self.connection)
             execute(_WRITE_STATE, (_encode(state), checksum_of(digest_of(state)), self._file_op))
             execute("COMMIT")
         except BaseException:

@@ -5,6 +5,7 @@ What they are set to, and why:
 - WAL: readers go on while a transaction is applied, and it costs no flush.
 - synchronous NORMAL: a power cut takes back the last transactions, whole, and damages nothing. The
   log has them. Savepoints ask for FULL.
+- fullfsync: on macOS a plain fsync leaves data in the disk's cache. Other systems ignore it.
 - The WAL is copied into the file behind savepoints, and not when SQLite thinks fit: see RS-19.
 - Pages of 4 KiB: what a disk writes. Larger ones save 3 % of the space, and each row that changes
   costs a whole one.
@@ -24,6 +25,7 @@ from typing import TYPE_CHECKING, Protocol
 from urllib.parse import quote
 
 from fusee.io.directory import sync_directory
+from fusee.io.methods import sync_file
 from fusee.store import inherited
 from fusee.store.sqlite_version import check_version
 
@@ -41,6 +43,7 @@ _DAMAGED = "-damaged"
 _SIDES = ("", "-wal", "-shm", _DAMAGED)
 _SETTINGS = """
 PRAGMA synchronous = NORMAL;
+PRAGMA fullfsync = ON;
 PRAGMA wal_autocheckpoint = 0;
 PRAGMA journal_size_limit = 67108864;
 PRAGMA cache_size = -8192;
@@ -125,6 +128,7 @@ class FilePlace:
         inherited.check_not_inherited(self._path)
         connection = _connect(self.name)
         connection.around_close = self._sparing_the_file
+        connection.directory = self._directory
         inherited.opened(connection, self._path)
         return connection
 
@@ -182,7 +186,7 @@ class FilePlace:
                 new.touch(mode=0o600)
                 shutil.copyfile(wal, new)
                 with new.open("rb") as file:
-                    os.fsync(file.fileno())
+                    sync_file(file.fileno())
                 new.replace(wal)
             finally:
                 new.unlink(missing_ok=True)  # It would keep the last room of a full disk.
@@ -252,6 +256,8 @@ class Connection(sqlite3.Connection):
 
     around_close: Callable[[], AbstractContextManager[None]] = nullcontext
     """What its place does around its end."""
+    directory: Path | None = None
+    """The directory of its files; None for a database in memory."""
 
     def close(self) -> None:
         """Let go of the database, unless it is that of a parent (RS-31)."""
@@ -264,6 +270,16 @@ class Connection(sqlite3.Connection):
     def __del__(self) -> None:
         with suppress(sqlite3.ProgrammingError):  # It was never opened.
             self.close()
+
+
+def sync_directory_of(connection: sqlite3.Connection) -> None:
+    """Make the name of a connection's WAL durable on macOS. Raises `OSError`.
+
+    SQLite flushes the directory of a new WAL with a plain fsync, even under `PRAGMA fullfsync`.
+    That is enough on other systems.
+    """
+    if sys.platform == "darwin" and isinstance(connection, Connection) and connection.directory:
+        sync_directory(connection.directory)
 
 
 def _is_open_here(path: Path) -> bool:
