@@ -5,11 +5,15 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies
 
+from fusee.io.file_systems import is_memory
+from fusee.io.mounts import find_mount
 from tests.support.startup import sitecustomize
 
 # Hypothesis changes its defaults when the variable CI is set. This profile makes a local run draw
@@ -42,6 +46,9 @@ def pytest_configure(config: pytest.Config) -> None:
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         # Whoever runs tests in the background ignores Ctrl-C, and each process they start would.
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    if is_memory(find_mount(Path(tempfile.gettempdir()))):
+        # Many distributions keep /tmp in memory. Engines warn of that, and tests expect no warning.
+        tempfile.tempdir = os.environ["TMPDIR"] = "/var/tmp"
     if config.getoption("evict"):
         from tests.support.forgetting import ForgettingLoop
 

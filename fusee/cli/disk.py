@@ -25,8 +25,8 @@ from fusee.io.disk_check import check_disk, render
 def disk_check(directory: Path, writes: int, output: str) -> None:
     """Measure what one durable write costs in DIR, and what an engine there will use.
 
-    Leaves nothing behind. Whether a disk keeps what it reported as flushed cannot be found
-    out by software.
+    Warns of a file system that may lose flushed data, and leaves nothing behind. Whether a
+    disk keeps what it reported as flushed cannot be found out by software.
     """
     if not directory.exists():
         raise CommandFailed(
@@ -51,5 +51,7 @@ def disk_check(directory: Path, writes: int, output: str) -> None:
                 for timing in report.timings
             ],
         )
+        if report.warning is not None:
+            click.echo(f"warning: {report.warning}", err=True)
     else:
         click.echo(render(report), nl=False)

@@ -26,8 +26,10 @@ from msgspec import Struct
 
 from fusee.base.errors import DirectoryLocked, DirectoryRefused, ForkedEngine
 from fusee.io import fork
+from fusee.io.file_systems import durability_warning, refusal_reason
 from fusee.io.methods import sync_file
 from fusee.io.mounts import Mount, find_mount
+from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -35,13 +37,9 @@ if TYPE_CHECKING:
 if sys.platform != "win32":
     import fcntl
 
+LOGGER = logger("fusee.disk")
 LOCK_FILE = "lock"
 _HOLDER_BYTES_MAX = 4096
-# Locks there are kept by a server that may forget them, or by this host alone; and flushes
-# end in another machine's memory.
-_NETWORK_FILE_SYSTEMS = frozenset(
-    ("nfs", "nfs4", "cifs", "smb3", "smbfs", "ncpfs", "afs", "fuse.sshfs", "fuse.s3fs")
-)
 _OURS = ("superblock", "segment-", "spare-", "runs.db")
 """What is measured is measured again where it cannot be read."""
 # How file systems say that they have no locks.
@@ -178,12 +176,11 @@ def make_directory(path: Path) -> None:
 
 
 def check_file_system(path: Path, mount: Mount) -> None:
-    """Refuse file systems whose locks cannot keep two processes apart."""
-    if mount.fs_type in _NETWORK_FILE_SYSTEMS:
-        raise DirectoryRefused(
-            f"{path} is on a network file system ({mount.fs_type}, {mount.source}), where neither"
-            " locks nor flushes can be relied on; use a directory on a local disk"
-        )
+    """Refuse a network file system, and warn of any other that may lose acknowledged work."""
+    if reason := refusal_reason(mount):
+        raise DirectoryRefused(f"{path} {reason}")
+    if warning := durability_warning(mount):
+        LOGGER.warning("%s %s", path, warning)
 
 
 def _check_files(path: Path) -> None:

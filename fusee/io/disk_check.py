@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from fusee.base.errors import DirectoryRefused
 from fusee.io.calibration import choose, refuse_disk
+from fusee.io.file_systems import durability_warning, is_memory, refusal_reason
 from fusee.io.measure import (
     Rate,
     Timing,
@@ -26,8 +27,6 @@ from fusee.io.methods import Method, candidate_methods
 from fusee.io.mounts import Disk, Mount, find_disk, find_mount
 
 _BUDGET_NS = 10_000_000_000
-# Nothing on these outlives the machine's power, however "durable" a write is.
-_MEMORY_FILE_SYSTEMS = ("tmpfs", "ramfs", "devtmpfs")
 
 
 class DiskReport(Struct, frozen=True):
@@ -40,6 +39,8 @@ class DiskReport(Struct, frozen=True):
     chosen: Method
     two_in_flight: Rate
     is_memory: bool
+    warning: str | None = None
+    """What the file system may lose, or why an engine refuses it."""
 
 
 def check_disk(directory: Path, *, writes: int = 1000) -> DiskReport:
@@ -63,6 +64,7 @@ def check_disk(directory: Path, *, writes: int = 1000) -> DiskReport:
             " directory writable for this user"
         ) from error
     mount = find_mount(directory)
+    problem = refusal_reason(mount) or durability_warning(mount)
     return DiskReport(
         directory=str(directory),
         mount=mount,
@@ -70,7 +72,8 @@ def check_disk(directory: Path, *, writes: int = 1000) -> DiskReport:
         timings=tuple(timings),
         chosen=chosen.method,
         two_in_flight=rate,
-        is_memory=mount.fs_type in _MEMORY_FILE_SYSTEMS,
+        is_memory=is_memory(mount),
+        warning=problem and f"{directory} {problem}",
     )
 
 
@@ -85,8 +88,8 @@ def render(report: DiskReport) -> str:
     rate = report.two_in_flight
     speed = rate.error or f"{_grouped(round(rate.writes_per_s))} writes/s"
     lines.append(f"  {'two in flight'.ljust(width)}    {speed}")
-    if report.is_memory:
-        lines.append("  this is memory: everything in it is gone when the machine stops")
+    if report.warning is not None:
+        lines.append(f"  warning: {report.warning}")
     else:
         protection = report.disk.power_loss_protection if report.disk else "unknown"
         lines.append(

@@ -139,3 +139,31 @@ def test_a_stacked_file_system_as_in_containers_works(mounted, tmp_path, below):
     text = render(check_disk(place, writes=20))
     assert "overlay on fusee-test  unknown disk" in text
     assert "power-loss protection reported: unknown" in text
+
+
+@pytest.mark.parametrize(
+    ("fs_type", "extra", "words"),
+    [
+        ("tmpfs", "size=64m", "gone when the machine stops"),
+        ("overlay", "volatile", "ignores flushes"),
+        ("overlay", "rw", None),
+    ],
+)
+def test_a_mount_that_keeps_nothing_is_named_at_open_and_by_the_check(
+    mounted, tmp_path, caplog, fs_type, extra, words
+):
+    options = [extra]
+    for layer in ("lower", "upper", "work") if fs_type == "overlay" else ():
+        (tmp_path / layer).mkdir()
+        options.append(f"{layer}dir={tmp_path / layer}")
+    place = mounted(fs_type, ",".join(options))
+
+    Directory.acquire(place).release()
+    report = check_disk(place, writes=20)
+
+    if words is None:
+        assert (caplog.messages, report.warning) == ([], None)
+    else:
+        assert caplog.messages == [report.warning]
+        assert report.warning.startswith(f"{place} is on {fs_type}")
+        assert words in render(report)
