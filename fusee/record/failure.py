@@ -165,7 +165,7 @@ class _ExactRecorder:
             suppress=exc.__suppress_context__,
             run_time_class=bases is not None or is_made_at_run_time(cls),
         )
-        if isinstance(exc, BaseExceptionGroup):
+        if issubclass(cls, BaseExceptionGroup):
             self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
         if values.is_full:
             node.notes.append("The details of this error were left out: the failure is too large")

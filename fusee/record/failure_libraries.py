@@ -74,7 +74,9 @@ def _copy_public(value: Any, contents: Contents) -> None:
 
 def _copy_body(response: Any, contents: Contents) -> None:
     contents.kind = "response"
-    body = vars(response).get("_content")  # `content` would download a body that is still unread.
+    body = response.__dict__.get(
+        "_content"
+    )  # `content` would download a body that is still unread.
     if isinstance(body, bytes):
         contents.attributes["content"] = body
 
@@ -235,4 +237,4 @@ def is_abandoned(cls: type) -> bool:
     if cls.__module__ != "botocore.errorfactory":
         return False
     owners = find_object("botocore.errorfactory:BaseClientExceptions").__subclasses__()
-    return not any(vars(owner).get(cls.__name__) is cls for owner in owners)
+    return not any(owner.__dict__.get(cls.__name__) is cls for owner in owners)

@@ -79,7 +79,7 @@ _PLAIN_VALUE: dict[type, Callable[[Any], Any]] = {
     int: int.__int__,
     float: float.__float__,
     bytes: bytes.__bytes__,
-    tuple: lambda value: tuple.__getitem__(value, slice(None)),
+    tuple: lambda value: cast("Any", tuple).__getitem__(value, slice(None)),
 }
 """For each built-in base, how to get the plain value out of an instance of a subclass."""
 _RECORD_MARKS = ("__dataclass_fields__", "__attrs_attrs__", "__pydantic_validator__")
@@ -163,7 +163,9 @@ class ValueWriter:
                 self._redactor.remember(value)
                 return {}
             if name == "netloc" and type(value) is str and "@" in value:
-                value = f"{MASK}@{value.rpartition('@')[2]}"
+                user_info, _, host = value.rpartition("@")
+                self._redactor.remember(user_info)
+                value = f"{MASK}@{host}"
             redact = redact or name.endswith(("headers", "environ"))
         return self._write(value, redact)
 
@@ -256,21 +258,23 @@ class ValueWriter:
         self._redactor.remember(value)
         return True
 
-    def _object(self, value: Any, cls: type, redact: bool) -> Any:
+    def _object(self, value: Any, cls: type[Any], redact: bool) -> Any:
         if cls is LibraryValue:
             return self.value(value.value, redact=True)
         if issubclass(cls, Snapshot):
             return self._snapshot(contents_of(value))
         if converter_for(cls) is not None and (converted := self._try_payload(value)):
             return converted
-        is_named = find_object(name_of_class(cls)) is cls
+        # Not `is cls`: the class may come from an earlier import of its module.
+        is_named = isinstance(find_object(name_of_class(cls)), type)
         if is_named and issubclass(cls, Enum):
             return self._enum(value)
         base = _builtin_base(cls)
         plain = _PLAIN_VALUE[base](value) if base in _PLAIN_VALUE else None
         is_text = base is str and not issubclass(cls, Enum)
         if is_text and repr(plain)[1:-1] not in repr_of(value):
-            return self._inspect(value)  # Its repr hides the text, so the text is a secret.
+            self._redactor.remember(plain)  # Its repr hides the text, so the text is a secret.
+            return self._inspect(value)
         if is_named and _is_rebuildable(cls):
             with suppress(TypeError):  # A class written in C may need its own allocator.
                 if not issubclass(cls, msgspec.Struct):
@@ -318,15 +322,15 @@ class ValueWriter:
         state: dict[str, Any] = {}
         for name, item in stored_attributes(value):
             state[name] = self._field(value, name, item, redact or name == "__pydantic_private__")
-        fields = getattr(type(value), "_fields", None)
-        if type(plain) is tuple and fields is not None:
+        fields = getattr(class_of(value), "_fields", None)
+        if class_of(plain) is tuple and fields is not None:
             named = zip(fields, value, strict=True)
             written = _tag("tuple", [self._field(value, *one, redact) for one in named])
         else:
             written = self._write(plain, redact)
         name = name_of_class(class_of(value))
         self._spent += len(name)
-        return _tag("instance", name, written, state, fields if type(plain) is tuple else None)
+        return _tag("instance", name, written, state, fields if class_of(plain) is tuple else None)
 
     def _field(self, owner: Any, name: str, item: Any, redact: bool) -> Any:
         """Write a field of an instance. Mask a credential that the class keeps out of its repr."""
@@ -368,7 +372,8 @@ class ValueWriter:
             return
         shown = repr_of(value)
         contents.repr_text = self._shown(shown)
-        if class_of(value).__str__ is not object.__str__ and not _hides_text(value):
+        has_own_str = any("__str__" in vars(base) for base in class_of(value).__mro__[:-1])
+        if has_own_str and not _hides_text(value):
             with suppress(Exception):
                 if (text := clean(str(value))) != shown:
                     contents.text = self._shown(text)
@@ -386,7 +391,7 @@ def _builtin_base(cls: type) -> type:
     return next(base for base in cls.__mro__ if is_builtin(base))
 
 
-def _is_rebuildable(cls: type) -> bool:
+def _is_rebuildable(cls: type[Any]) -> bool:
     """Return whether a class only holds data, so that setting its fields restores an instance."""
     members = {name for base in cls.__mro__ for name in vars(base)}
     # A finalizer would act on the stored fields, and a mapped row needs its database session.
@@ -514,7 +519,7 @@ class ValueReader:
         return make_snapshot(Contents(name, attributes=state)) if plain is None else plain
 
 
-def _restore(cls: type, plain: Any, state: dict[str, Any]) -> Any:
+def _restore(cls: type[Any], plain: Any, state: dict[str, Any]) -> Any:
     if issubclass(cls, msgspec.Struct):
         return cls(**state)  # It has no `__post_init__`, and a Struct cannot have an `__init__`.
     value = _allocate(cls, plain)

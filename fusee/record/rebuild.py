@@ -105,7 +105,8 @@ class _ExactRebuilder:
             children = [self._exception(child.same_as) for child in node.group]
             if cls is not None and issubclass(cls, ExceptionGroup):
                 with suppress(TypeError):
-                    return cast("Any", ExceptionGroup).__new__(cls, node.args[0], children)
+                    create: Any = cast("Any", ExceptionGroup).__new__
+                    return cast("Exception", create(cls, node.args[0], children))
             return _plain_group(node, node.args[0], children)
         if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # It was lost before.
             return _lost(node, self._values.value(node.state[BASES_ATTRIBUTE]))

@@ -63,7 +63,8 @@ def stand_in_for(names: tuple[str, ...], bases: tuple[type[Exception], ...]) -> 
     if stand_in is None:
         # Python lets a class change its bases only between classes of the same memory layout.
         # This one gives the stand-in the layout of a class that is defined in Python.
-        anchor = type("RecordedError", (*bases, StepFailed), {_NAMES_ATTRIBUTE: ()})
+        parents = cast("tuple[Any, ...]", (*bases, StepFailed))
+        anchor = type("RecordedError", parents, {_NAMES_ATTRIBUTE: ()})
         stand_in = _stand_ins[names, bases] = _make_class(names, (anchor,))
         if bases:
             _watch_subclasses(bases[0])
@@ -86,7 +87,7 @@ def _make_class(names: tuple[str, ...], bases: tuple[type, ...]) -> type[StepFai
         # The fields of StepFailed must not hide attributes of the same name on the real class.
         if name in ("type", "message"):
             return names[0] if name == "type" else recorded_text(error)
-        inherited = getattr(super(made, error), "__getattr__", error.__getattribute__)
+        inherited = getattr(cast("Any", super(made, error)), "__getattr__", error.__getattribute__)
         return inherited(name)
 
     members = {
@@ -112,7 +113,8 @@ def _find_matches(names: tuple[str, ...], bases: tuple[type, ...]) -> list[type]
     matches: dict[type, None] = {}
     parents = [*bases, Exception]
     while parents:
-        for cls in type.__subclasses__(parents.pop()):
+        children: list[type] = type.__subclasses__(parents.pop())
+        for cls in children:
             if cls.__qualname__ in qualnames and cls not in matches and _is_match(cls, names):
                 matches[cls] = None
                 parents.append(cls)
@@ -137,11 +139,11 @@ def _watch_subclasses(base: Any) -> None:
     """Have each later subclass of `base` added to the stand-ins that it matches."""
     if base in _hooked:
         return
-    original = vars(base).get("__init_subclass__")
+    original = base.__dict__.get("__init_subclass__")
 
     def on_subclass(cls: Any, /, **options: Any) -> None:
         if original is None:
-            super(base, cls).__init_subclass__(**options)
+            cast("Any", super(base, cls)).__init_subclass__(**options)
         else:
             original.__get__(None, cls)(**options)
         # This runs in any thread. `valuerefs` copies the references in one atomic step.

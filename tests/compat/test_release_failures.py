@@ -1,0 +1,53 @@
+"""A failure that the release recorded replays as it did there, and a new run gets the new form."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from fusee import Engine
+from tests.compat import failing_workflow as app
+from tests.support.aio import in_loop
+from tests.support.release import release_environment, unpack_release
+
+pytestmark = pytest.mark.real
+START = f"import asyncio, sys, {app.__name__} as app; asyncio.run(app.start(sys.argv[1]))"
+
+
+@in_loop
+async def test_a_run_of_the_release_takes_the_branches_that_it_took(tmp_path):
+    environment = release_environment(unpack_release(tmp_path / "release"))
+    printed = subprocess.check_output(  # noqa: ASYNC221 - nothing else runs on the loop yet
+        [sys.executable, "-c", START, tmp_path / "data"], env=environment, timeout=120
+    )
+
+    async with Engine.open(tmp_path / "data", workflows=[app.branches]) as engine:
+        runs = [engine.get(app.branches, "run"), await engine.start(app.branches, "new")]
+        for run in runs:
+            await run.signal(app.proceed)
+        old, new = [await run.result(timeout="60s") for run in runs]
+
+    assert old == [*json.loads(printed), "StepFailed"]
+    assert old == [
+        "StepFailed",
+        "StepFailed",
+        "str <Reason.FUNDS: 'funds'>",
+        "str Detail(missing=3)",
+        "str <Response [404]>",
+        "str [KeyError('k')]",
+        "str http://ann:secret@shop/",
+        "StepFailed",
+    ]
+    assert new == [
+        "own class",
+        "own class",
+        "Reason Reason.FUNDS",
+        "Detail Detail(missing=3)",
+        "Snapshot <Response [404]>",
+        "list [KeyError('k')]",
+        "str http://***@shop/",
+        "own class",
+    ]
