@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from fusee.engine.views import JournalEntry, RunInfo, RunStatus
     from fusee.record.failure import is_error
     from fusee.record.payload import register_type
+    from fusee.record.snapshot import Snapshot
     from fusee.runtime.config import ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
@@ -130,6 +131,7 @@ __all__ = [
     "RunStoreDamaged",
     "SearchKey",
     "Signal",
+    "Snapshot",
     "StartError",
     "StepCancelled",
     "StepContext",
@@ -164,6 +166,7 @@ _HOMES = {
     "fusee.engine.views": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.record.failure": ("is_error",),
     "fusee.record.payload": ("register_type",),
+    "fusee.record.snapshot": ("Snapshot",),
     "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
