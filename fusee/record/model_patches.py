@@ -22,6 +22,7 @@ import dataclasses
 from collections import deque
 from datetime import datetime, time
 from decimal import Decimal
+from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -64,6 +65,8 @@ class Patcher:
 
     def _diff_container(self, original: Any, copy: Any) -> Patch:
         cls = class_of(original)
+        if cls is deque and original.maxlen != copy.maxlen:
+            return _replacement(original)
         if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
             return self._diff_items(range(len(copy)), original, copy)
         if issubclass(cls, dict) and len(original) == len(copy):
@@ -99,7 +102,7 @@ class Patcher:
         if private := getattr(original, "__pydantic_private__", None):
             # `model_post_init` may have made private attributes that refer to the fields.
             self.apply(copy, _as_read(patch))
-            remade = copy.__pydantic_private__ or {}
+            remade: Patch = copy.__pydantic_private__ or {}
             patch |= _without_empty(private=self._diff_private(cls, private, remade))
         return patch
 
@@ -124,7 +127,7 @@ class Patcher:
                 if self.diff(value, copy):
                     patches[name] = _replacement(value)
             except Unfit as unfit:
-                if not _is_remade(value, copy):
+                if not is_remade(value, copy):
                     patches[name] = self._typed(cls, name, value, unfit)
         return patches
 
@@ -189,7 +192,7 @@ class Patcher:
         for index, key in enumerate(list(copy) if issubclass(cls, dict) else range(len(copy))):
             if patch := patches.get(str(index)):
                 items[key] = self.apply(items[key], patch)
-        return items if items is copy else getattr(cls, "_make", cls)(items)
+        return items if items is copy else _tuple_like(copy, items)
 
 
 def field_value(instance: Any, name: str) -> Any:
@@ -202,6 +205,10 @@ def field_value(instance: Any, name: str) -> Any:
             f"the field has no value ({type(exc).__name__}); set it, or refresh the row before "
             "its session closes"
         ).at(f".{name}") from exc
+
+
+def _tuple_like(example: Any, items: list[Any]) -> Any:
+    return example._make(items) if hasattr(example, "_make") else class_of(example)(items)
 
 
 def _get(instance: Any, name: str) -> Any:
@@ -228,7 +235,7 @@ def _stored_fields(original: Any, copy: Any) -> list[str]:
         value = field_value(original, name)
         if not field.exclude:
             names.append(name)
-        elif not _is_remade(value, _get(copy, name)):
+        elif not is_remade(value, _get(copy, name)):
             raise Unfit(
                 "the field has exclude=True, so it is not stored and its value would be lost; "
                 "remove exclude, or pass the value separately"
@@ -273,7 +280,7 @@ def _is_equal(original: Any, copy: Any) -> bool:
         return False
 
 
-def _is_remade(original: Any, copy: Any, depth: int = 2) -> bool:
+def is_remade(original: Any, copy: Any, depth: int = 2) -> bool:
     """Return whether the class made an equivalent of a value by itself, such as a new lock."""
     cls = class_of(original)
     if type(copy) is not cls:
@@ -282,12 +289,16 @@ def _is_remade(original: Any, copy: Any, depth: int = 2) -> bool:
         return True
     if cls is dict:
         return list(original) == list(copy) and all(
-            _is_remade(item, copy[key], depth) for key, item in original.items()
+            is_remade(item, copy[key], depth) for key, item in original.items()
         )
-    if cls.__eq__ is not object.__eq__ or callable(original):
+    if cls in (list, tuple):
+        return len(original) == len(copy) and all(map(is_remade, original, copy, repeat(depth)))
+    if hasattr(original, "__qualname__"):  # a function, a method or a class
+        return bool(original.__qualname__ == copy.__qualname__)
+    if any("__eq__" in vars(base) for base in cls.__mro__[:-1]):
         return False
     states = (object.__getstate__(one) for one in (original, copy))
-    return depth == 0 or _is_remade(next(states), next(states), depth - 1)
+    return depth == 0 or is_remade(next(states), next(states), depth - 1)
 
 
 def _without_empty(**parts: Patch) -> Patch:

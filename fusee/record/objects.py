@@ -5,7 +5,8 @@ subclass and read the base, and nobody would be told.
 
 A `__post_init__` has done its work before a value is written. It runs again when the value is
 read, since it may make more than fields, but the fields are as they were written: it may turn
-euros into cents, or take the time.
+euros into cents, or take the time. An attribute that is not a field is stored as a detail, unless
+the hook makes the same one again.
 """
 
 from __future__ import annotations
@@ -18,9 +19,11 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.record.containers import ARRAY, OBJECT, plain_dict
-from fusee.record.exact import writes_exactly
+from fusee.record.exact import split_details, with_details, writes_exactly
+from fusee.record.model_patches import is_remade
 from fusee.record.plan import Misfit, Plan, Unfit, describe
 from fusee.record.scalars import Choice, as_array, as_object, write
+from fusee.record.tags import ANY
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -58,7 +61,7 @@ class ObjectPlan(Plan):
         self.seen: set[tuple[type, ...]] = set()
         """Types of field values that were found plain together; saves a test per field."""
         self.attributes: frozenset[str] | None = None
-        """The names that an instance's `__dict__` may hold; None if there is nothing to check."""
+        """The names that an instance's `__dict__` usually holds; None if it has no `__dict__`."""
         self.is_rewritten = False
         """msgspec would leave out a field: it skips those of attrs that start with "_"."""
         self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
@@ -70,7 +73,7 @@ class ObjectPlan(Plan):
         self.names = tuple(f.name for f in fields)
         self.get = _getter(self.names)
         self.plains = tuple(plan.plain for plan in plans)
-        if self.cls.__dictoffset__ and not self.hooked:
+        if self.cls.__dictoffset__:
             self.attributes = frozenset(self.names)
         if hasattr(self.cls, "__attrs_attrs__"):
             self.is_rewritten = any(name.startswith("_") for name in self.names)
@@ -107,26 +110,32 @@ class ObjectPlan(Plan):
             values = self.get(value)
         except AttributeError as exc:
             raise Unfit(f"a {self.label} lacks a field: {exc}") from None
-        if self.attributes is not None and not self.attributes.issuperset(value.__dict__):
-            self._check_attributes(value)
-        if self.is_rewritten and writes_exactly():
-            lowered = self._lower_each(value, values)
-            return self._rewritten(value, values, {}) if lowered is value else lowered
         types = tuple(map(type, values))
-        return value if types in self.seen else self._lower_new(value, values, types)
+        lowered = value if types in self.seen else self._lower_new(value, values, types)
+        if self.is_rewritten and lowered is value and writes_exactly():
+            lowered = self._rewritten(value, values, {})
+        if self.attributes is None or self.attributes.issuperset(value.__dict__):
+            return lowered
+        return self._with_attributes(value, lowered) if writes_exactly() else lowered
 
-    def _check_attributes(self, value: Any) -> None:
-        for name in value.__dict__:
+    def _with_attributes(self, value: Any, lowered: Any) -> Any:
+        """Add the attributes that are not fields, and that a reader would not get by itself."""
+        remade = self.lift(msgspec.json.decode(write(lowered))).__dict__
+        stored: dict[str, Any] = {}
+        for name, item in value.__dict__.items():
             is_cached = isinstance(getattr(self.cls, name, None), cached_property)
-            if (
-                name not in self.names
-                and not (is_cached or name.startswith("__"))
-                and writes_exactly()
-            ):
+            if name in self.names or is_cached or name.startswith("__"):
+                continue
+            if name in remade and is_remade(item, remade[name]):
+                continue
+            try:
+                stored[name] = ANY.lower(item)
+            except Unfit as unfit:
                 raise Unfit(
-                    f"the attribute {name!r} is not a field of {self.label}, so it would be lost; "
-                    "declare it as a field"
-                )
+                    f"the attribute {name!r} of {self.label} is not a field and would not come "
+                    f"back as it is; make it a field or a cached_property ({unfit})"
+                ) from None
+        return with_details(lowered, {"attributes": stored}) if stored else lowered
 
     def _lower_new(self, value: Any, values: tuple[Any, ...], types: tuple[type, ...]) -> Any:
         for cls, plain in zip(types, self.plains, strict=True):
@@ -161,7 +170,12 @@ class ObjectPlan(Plan):
         return self.misfit(value)
 
     def lift(self, raw: Any) -> Any:
-        return self._made_of(self._lift_fields(raw))
+        instance = self._made_of(self._lift_fields(raw))
+        details = split_details(raw)[1]
+        if details and self.attributes is not None:
+            for name, item in details.get("attributes", {}).items():
+                instance.__dict__[name] = ANY.lift(item)
+        return instance
 
     def _made_of(self, values: dict[str, Any]) -> Any:
         """Return an instance whose fields have these values, whatever its hook does."""
@@ -231,7 +245,9 @@ class StructPlan(ObjectPlan):
         # A default that is left out would be that of the code that reads, which may be newer.
         config = self.config
         tag = {} if config.tag is None else {config.tag_field: config.tag}
-        return tag | {f.key: getattr(lowered, f.name) for f in self.fields}
+        struct, details = split_details(lowered)
+        members = tag | {f.key: getattr(struct, f.name) for f in self.fields}
+        return members if details is None else with_details(members, details)
 
     def _rewritten(self, value: Any, values: tuple[Any, ...], changed: dict[str, Any]) -> Any:
         # A copy keeps renames, tags and array form in msgspec's hands.
@@ -240,7 +256,7 @@ class StructPlan(ObjectPlan):
             msgspec.structs.force_setattr(clone, name, item)
         return clone
 
-    def lift(self, raw: Any) -> Any:
+    def _lift_fields(self, raw: Any) -> dict[str, Any]:
         tag, tag_field = self.config.tag, self.config.tag_field
         if self.config.array_like:
             items = as_array(raw, self.label)
@@ -251,7 +267,7 @@ class StructPlan(ObjectPlan):
             raw = dict(zip((f.key for f in self.fields), items, strict=False))
         elif tag is not None and as_object(raw, self.label).get(tag_field, tag) != tag:
             raise Misfit(f"expected {self.label} with tag {tag!r}")
-        return self._made_of(self._lift_fields(raw))
+        return super()._lift_fields(raw)
 
     def _put(self, instance: Any, name: str, item: Any) -> None:
         msgspec.structs.force_setattr(instance, name, item)

@@ -107,7 +107,7 @@ class Scalar(Plan):
             return raw
         plain, details = split_details(raw)
         try:
-            value: Any = msgspec.convert(plain, self.base)
+            value: Any = msgspec.convert(plain, cast("Any", self.base))
         except msgspec.ValidationError as exc:
             raise Unfit(f"expected {self.label}, got {kind_of(raw)}: {exc}") from None
         if not details:
@@ -265,7 +265,7 @@ class TextForm(Plan):
     __slots__ = ("base",)
 
     def __init__(self, base: type) -> None:
-        read_as = base if base in IP_CLASSES else type(base())
+        read_as: type[Any] = base if base in IP_CLASSES else class_of(base())
         super().__init__(base.__name__, TEXT, frozenset((read_as,)))
         self.base = base
 

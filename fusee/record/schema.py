@@ -20,6 +20,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 import msgspec
 
+from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.record import hints
 from fusee.record.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
 from fusee.record.converters import Converter, converter_for, plain_class
@@ -435,7 +436,7 @@ class MixedEnum(EnumScalar):
         kinds: set[str] = set()
         for member in base:
             try:
-                lowered = ANY.lower(member.value)
+                lowered = self.lower(member)
             except Unfit as unfit:
                 raise Unfit(f"enum {label} cannot be stored: {unfit}") from None
             kinds.add(kind_of(lowered))
@@ -445,7 +446,8 @@ class MixedEnum(EnumScalar):
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
             raise self.misfit(value)
-        return ANY.lower(value.value)
+        # The JSON only identifies the member, so it is the same at every format level.
+        return call_at_level(INITIAL_LEVEL, ANY.lower, value.value)
 
     def lift(self, raw: Any) -> Any:
         try:

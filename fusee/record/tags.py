@@ -160,7 +160,7 @@ class AnyPlan(Plan):
         name, body = tag[0], tag[1]
         if name == "object" and len(tag) == 3:
             return self._lift_class(body, tag[2])
-        if name == "dict" and isinstance(body, dict):
+        if name == "dict" and class_of(body) is dict:
             return self._lift_plain(body)
         if name in _SCALARS_BY_NAME:
             return SCALAR_PLANS[_SCALARS_BY_NAME[name]].lift(body)
@@ -172,7 +172,7 @@ class AnyPlan(Plan):
         raise Unfit(f"the tag {name!r:.80} is not known; a newer version may have written it")
 
     def _lift_plain(self, plain: Any) -> Any:
-        is_object = isinstance(plain, dict)
+        is_object = class_of(plain) is dict
         return self._lift_members(plain) if is_object else self.lift(plain)
 
     def _lift_class(self, name: Any, body: Any) -> Any:

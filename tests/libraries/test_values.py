@@ -1,11 +1,13 @@
-"""Values of numpy, Django, SQLModel and dateutil arrive as they were, or are refused by name."""
+"""Values of numpy, Django, SQLModel and other libraries arrive unchanged, or are refused."""
 
 import enum
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any, Optional
 
+import httpx
 import numpy as np
+import pydantic
 import pytest
 import sqlalchemy
 from dateutil import tz
@@ -117,6 +119,26 @@ def test_the_zones_that_botocore_returns_arrive_as_offsets(zone):
     moment = datetime(2027, 1, 1, tzinfo=zone)
 
     assert arrived(datetime, moment).isoformat() == moment.isoformat()
+
+
+# ---------------------------------------------------------------- httpx
+
+
+class Service(pydantic.BaseModel):
+    url: str
+    _client: httpx.Client = pydantic.PrivateAttr()
+
+    def model_post_init(self, context):
+        self._client = httpx.Client(base_url=self.url, verify=False)
+
+
+def test_a_client_that_the_model_makes_is_made_again_unless_it_was_changed():
+    service = Service(url="http://127.0.0.1")
+    assert arrived(Service, service)._client.base_url == "http://127.0.0.1"
+
+    service._client.headers["X-Tenant"] = "acme"
+
+    refused(Service, service, "_client")
 
 
 # ---------------------------------------------------------------- SQLModel

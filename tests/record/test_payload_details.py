@@ -2,6 +2,7 @@
 
 import collections
 import enum
+import queue
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from functools import cached_property
@@ -298,6 +299,13 @@ class Unknown(enum.StrEnum):
         (Account, Account.model_construct(), ["name", "required"]),
         (datetime, datetime(2027, 1, 1, tzinfo=Seasons()), ["Seasons", "ZoneInfo"]),
         (dict[datetime, int], {BEFORE_SUMMER: 1}, ["key", "zone"]),
+        (
+            Box[collections.deque],
+            Box[collections.deque](item=[]).model_copy(
+                update={"item": collections.deque(maxlen=3)}
+            ),
+            ["item", "deque"],
+        ),
         (PurePath, PureWindowsPath("C:/a"), ["PureWindowsPath"]),
         (str, with_note(str, "a"), ["Noted", "'note'"]),
         (float, with_note(float, 1), ["'note'"]),
@@ -309,11 +317,35 @@ def test_state_that_cannot_be_stored_is_refused_by_name(annotation, value, words
     refused(annotation, value, *words)
 
 
-def test_an_attribute_beside_the_fields_of_a_dataclass_is_refused():
-    page = Page([])
-    page.cursor = "abc"
+@dataclass
+class Crawler:
+    site: str
 
-    refused(Page[int], page, "'cursor'", "field")
+    def __post_init__(self):
+        self.visits = 0
+        self.queue = queue.Queue()
+
+
+class Sparse(msgspec.Struct, dict=True, omit_defaults=True):
+    size: int = 0
+
+
+def test_attributes_beside_the_fields_arrive():
+    for value in (Crawler("a"), Page([]), Sparse()):
+        value.visits = 5
+
+        assert kept(type(value), value).visits == 5
+
+
+def test_attributes_that_the_hook_makes_again_are_not_stored():
+    assert encode(Crawler, Crawler("a")) == b'{"site":"a"}'
+
+
+def test_an_attribute_that_can_be_neither_stored_nor_made_again_is_refused():
+    crawler = Crawler("a")
+    crawler.queue.put("/about")
+
+    refused(Crawler, crawler, "Queue", "attribute 'queue'")
 
 
 # ---------------------------------------------------------------- format levels
@@ -344,6 +376,13 @@ def test_older_levels_write_the_plain_form_and_take_it_for_the_same_value(
 def test_a_value_that_needs_a_tag_is_refused_at_an_older_level():
     with pytest.raises(EncodeError, match="format level 3"):
         encode(dict[str, Any], LOOKS_LIKE_A_TAG, level=2)
+
+
+def test_an_enum_member_is_written_the_same_at_every_level():
+    start = enum.Enum("Start", {"SPRING": BEFORE_SUMMER})
+
+    assert encode(start, start.SPRING) == encode(start, start.SPRING, level=1)
+    assert decode(start, encode(start, start.SPRING, level=1)) is start.SPRING
 
 
 def test_a_value_without_details_has_no_tag():

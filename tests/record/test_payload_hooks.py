@@ -11,7 +11,7 @@ import pytest
 
 from fusee.base.errors import DecodeError
 from fusee.record.payload import codec_for, register_classes
-from tests.support.payload_classes import same
+from tests.support.payload_classes import refused, same
 
 numbers = count()
 
@@ -67,7 +67,6 @@ class Basket:
         self.labels.append("new")
         for price in self.prices:
             price.amount += 1
-        self.by_amount = {price.amount: price for price in self.prices}
 
 
 @pytest.mark.parametrize(
@@ -102,6 +101,15 @@ def test_what_a_hook_makes_beside_the_fields_is_there_and_refers_to_them():
 
     assert not shelf[0].lock.locked()
     assert shelf[0].first is shelf[0].prices[0]
+
+
+def test_an_index_that_the_hook_would_make_from_other_values_is_refused():
+    class IndexedBasket(Basket):
+        def __post_init__(self):
+            super().__post_init__()
+            self.by_amount = {price.amount: price for price in self.prices}
+
+    refused(IndexedBasket, IndexedBasket([Price(1)]), "by_amount", "cached_property")
 
 
 def test_a_field_that_is_not_in_an_old_record_is_what_the_hook_makes_of_its_default():
