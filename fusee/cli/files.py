@@ -75,10 +75,15 @@ class Files:
         return self._directory.ask(find)
 
 
-def show_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[Shown]:
+def show_files(
+    directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
+) -> FromFiles[Shown]:
     """Show a run of a directory that nobody has open. Raises `RunNotFound`."""
     return _look(
-        directory, workflow_id, ordinal, lambda table, run: Shown(describe(run), journal(run))
+        directory,
+        workflow_id,
+        ordinal,
+        lambda table, run: Shown(describe(run), journal(run, full_inputs=full_inputs)),
     )
 
 

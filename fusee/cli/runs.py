@@ -65,12 +65,15 @@ def show(
     output: str,
 ) -> None:
     """Show a run (ID or ID/N): its status, what it waits for, and with --journal all it did."""
+    full_inputs = with_journal and output in (JSON, TSV)
     found = ask_of_run(
         target,
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
-            AskRun(name, number), Shown, lambda: show_files(target.directory, name, number)
+            AskRun(name, number, full_inputs),
+            Shown,
+            lambda: show_files(target.directory, name, number, full_inputs=full_inputs),
         ),
     )
     shown = found if isinstance(found, Shown) else found.answer
