@@ -20,6 +20,7 @@ from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.journal.texts import operation_text
 from fusee.record.attributes import Attributes
+from fusee.record.exact import plain_payload
 from fusee.record.failure import describe_failure
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
@@ -434,9 +435,9 @@ def _outcome_text(done: Completed, signals: dict[int, SignalReceived]) -> str:
 
 
 def text_of(payload: bytes) -> str:
-    """Return a payload for people: JSON as it is, None as null, other bytes as hexadecimal."""
+    """Return a payload for people: its plain JSON, None as null, other bytes as hexadecimal."""
     try:
-        return payload.decode() or "null"
+        return plain_payload(payload).decode() or "null"
     except UnicodeDecodeError:
         return payload.hex()
 
