@@ -40,6 +40,8 @@ STORED_EARLY = {
 }
 STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-step": "step"}
 """These begin just before the end, so a kill leaves them in the log and not in the run store."""
+WORKFLOW_OF = {"mixed": app.mixed, "continued": app.counter, "chat": app.chat, "exact": app.exact}
+"""The runs that are not of `checkout`. Fixtures have the last two from format version 3 on."""
 PARKED_AFTER_S = 12
 
 
@@ -58,15 +60,15 @@ async def record_runs(engine, report):
     await start_runs(engine, STORED_EARLY)
     await engine.start(app.mixed, "mixed", app.ORDER)
     await engine.start(app.counter, "continued", 0)
+    await engine.start(app.chat, "chat")
+    await engine.start(app.exact, "exact", app.BEFORE_SUMMER_TIME)
     await engine.delete("deleted")
     await asyncio.sleep(PARKED_AFTER_S)
-    names = [*STORED_EARLY.keys() - {"deleted"}, "mixed", "continued"]
+    names = [*STORED_EARLY.keys() - {"deleted"}, *WORKFLOW_OF]
     said = {"mixed saw": await engine.get(app.mixed, "mixed").query(app.progress), "runs": {}}
     await start_runs(engine, STORED_LATE)
     for name in sorted([*names, *STORED_LATE]):
-        run = engine.get(
-            {"mixed": app.mixed, "continued": app.counter}.get(name, app.checkout), name
-        )
+        run = engine.get(WORKFLOW_OF.get(name, app.checkout), name)
         info = msgspec.to_builtins(await run.describe())
         said["runs"][name] = {
             "info": {key: info[key] for key in ("ordinal", "status", "started_at", "closed_at")},
@@ -92,7 +94,7 @@ async def write(kind, place):
         await record_runs(engine, report)
         if kind == "killed":
             os.kill(os.getpid(), signal.SIGKILL)
-    workflows = [app.wrong_checkout, app.mixed, app.counter]
+    workflows = [app.wrong_checkout, *WORKFLOW_OF.values()]
     async with Engine.open(place / kind, workflows=workflows, drain=0) as engine:
         await asyncio.sleep(1)
         assert (await engine.get("checkout", "in-step").describe()).held

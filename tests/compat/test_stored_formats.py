@@ -17,7 +17,7 @@ from fusee import Cluster, Engine, RunNotFound, WorkflowFailed
 from fusee.base.addresses import split_address
 from fusee.testing import Replayer
 from tests.compat import workflows as app
-from tests.compat.record_fixture import ADDRESSES, FIXTURES
+from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF
 from tests.support.aio import in_loop
 
 pytestmark = pytest.mark.real
@@ -45,7 +45,7 @@ def group_ports():
 async def check_recorded_state(engine, said):
     """Each run has the identity and the journal that the writing engine reported."""
     for name, recorded in said["runs"].items():
-        run = engine.get({"mixed": "mixed", "continued": "counter"}.get(name, "checkout"), name)
+        run = engine.get(WORKFLOW_OF.get(name, app.checkout), name)
         info = msgspec.to_builtins(await run.describe())
         is_closed = recorded["info"]["closed_at"] is not None
         for key in recorded["info"] if is_closed else ("ordinal", "started_at"):
@@ -55,6 +55,21 @@ async def check_recorded_state(engine, said):
         for entry, old in zip(journal, recorded["journal"], strict=False):
             keys = old if old["delivered"] else ("position", "kind", "name", "input", "at")
             assert {key: entry[key] for key in keys} == {key: old[key] for key in keys}, name
+
+
+async def check_level_3_runs_finish(engine):
+    chat, exact = engine.get(app.chat, "chat"), engine.get(app.exact, "exact")
+    assert await chat.result() == [
+        f"{app.message(first)[:4]} to {app.message(first + 4)[:4]} {when}"
+        for first, when in enumerate(["then", "then", "then", "now"])
+    ]
+    assert [entry.input_base for entry in await chat.journal(full_inputs=False)] == [None, 1, 2, 3]
+
+    await exact.signal(app.go, "go")
+    day_later, *others = await exact.result()
+    assert day_later == "2027-03-28T09:00:00+02:00"
+    assert others[:4] == [["avatar", "name"], "then", "ff", "form"]
+    assert others[4:] == ["FUNDS", "tea", "{1: [KeyError('k')]}", "bank.example"]
 
 
 async def check_runs_finish(engine, said):
@@ -83,6 +98,9 @@ async def check_runs_finish(engine, said):
     assert await engine.get(app.mixed, "mixed").result() == said["mixed saw"]
     await engine.get(app.counter, "continued").signal(app.go, "go")
     assert await engine.get(app.counter, "continued").result() == 2
+
+    if "chat" in said["runs"]:
+        await check_level_3_runs_finish(engine)
 
     repeated = engine.options(request_id="completed")
     assert await repeated.run(app.checkout, "completed", app.ORDER, "") == [CHARGED]
@@ -117,6 +135,7 @@ async def test_a_group_opens_and_its_runs_finish(stored):
 
 def test_an_export_replays_with_its_code_and_with_no_other(stored):
     replays = Replayer(app.WORKFLOWS).replay_dir(stored / "export")
-    assert (replays.same, replays.different, replays.without_code) == (14, {}, ())
+    count = 16 if "chat" in json.loads((stored / "closed.json").read_text())["runs"] else 14
+    assert (replays.same, replays.different, replays.without_code) == (count, {}, ())
 
     assert len(Replayer([app.wrong_checkout]).replay_dir(stored / "export").different) == 10

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from decimal import Decimal
+from enum import Enum
+from hashlib import shake_128
+from zoneinfo import ZoneInfo
+
+import pydantic
 
 import fusee
 from fusee import Context, NonRetryable, Query, Retry, SearchKey, Signal, StepTimeout, workflow
@@ -113,5 +119,75 @@ async def wrong_checkout(ctx: Context, order: Order, then: str) -> list[str]:
     return []
 
 
-WORKFLOWS = [checkout, mixed, counter]
+# The rest uses what format version 3 added.
+
+
+def message(number: int) -> str:
+    return shake_128(b"%d" % number).hexdigest(400)
+
+
+async def answer(history: list[str]) -> str:
+    if is_recording and history[-1] == message(7):
+        await asyncio.Event().wait()
+    return f"{history[0][:4]} to {history[-1][:4]} {'then' if is_recording else 'now'}"
+
+
+@workflow(retention=KEPT)
+async def chat(ctx: Context) -> list[str]:
+    """Slide a window over a history. Only the journal has the input of the unfinished last step."""
+    windows = [[message(n) for n in range(first, first + 5)] for first in range(4)]
+    return [await ctx.step(answer, window if is_recording else []) for window in windows]
+
+
+class Patch(pydantic.BaseModel):
+    name: str | None = None
+    email: str | None = None
+    avatar: bytes = b""
+    _source: str = pydantic.PrivateAttr("default")
+
+
+class Reason(Enum):
+    FUNDS = "funds"
+
+
+class Connection:
+    def __init__(self) -> None:
+        self.host = "bank.example"
+
+
+class Refused(Exception):
+    def __init__(self) -> None:
+        super().__init__("refused")
+        self.reason = Reason.FUNDS
+        self.order = ORDER
+        self.others = {1: [KeyError("k")]}
+        self.connection = Connection()
+
+
+async def read_patch() -> Patch:
+    patch = Patch(name="then" if is_recording else "now", avatar=b"\xff")
+    patch._source = "form"
+    return patch
+
+
+async def refuse() -> None:
+    raise Refused if is_recording else AssertionError("a finished step ran again")
+
+
+@workflow(retention=KEPT)
+async def exact(ctx: Context, at: datetime) -> list[object]:
+    """Return what only the payloads and failures of format version 3 keep."""
+    patch = await ctx.step(read_patch)
+    seen = [(at + timedelta(days=1)).isoformat(), sorted(patch.model_fields_set), patch.name]
+    seen += [patch.avatar.hex(), patch._source]
+    try:
+        await ctx.step(refuse)
+    except Refused as error:
+        seen += [error.reason.name, error.order.sku, repr(error.others), error.connection.host]
+    await ctx.wait_for(go)
+    return seen
+
+
+WORKFLOWS = [checkout, mixed, counter, chat, exact]
+BEFORE_SUMMER_TIME = datetime(2027, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
 ORDER = Order("tea", Decimal("9.90"))
