@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.operators import No, RaiseLevel, Replaced
 from tests.support.desks import staged
 
@@ -19,7 +20,7 @@ def raises_asked(group):
 
 
 def test_the_levels_are_shown_with_what_is_left_to_do(fusee):
-    with staged(readable_level=2) as group:
+    with staged(readable_level=NEWEST_LEVEL) as group:
         ready = run(fusee, group, "upgrade")
         status = run(fusee, group, "status")
         group.change([1], readable_level=1)
@@ -31,7 +32,7 @@ def test_the_levels_are_shown_with_what_is_left_to_do(fusee):
     assert ready.stdout.endswith("Commit it: fusee cluster upgrade --finalize\n")
     assert "format    level 1, upgrade not finalized" in status.stdout
     assert "r1 reads only format level 1: upgrade Fusee on it\nr2 does not answer" in mixed.stdout
-    assert [one["readable_level"] for one in document["replicas"]] == [2, 1, None]
+    assert [one["readable_level"] for one in document["replicas"]] == [NEWEST_LEVEL, 1, None]
     assert (document["format_level"], document["can_finalize"]) == (1, False)
     assert raises_asked(group) == []
 
@@ -41,11 +42,11 @@ def test_the_levels_are_shown_with_what_is_left_to_do(fusee):
     [
         ([1], [], "r1 reads only format level 1"),
         ([], [2], "r2 does not answer"),
-        ([0, 1, 2], [], "no replica reads format level 2"),
+        ([0, 1, 2], [], f"no replica reads format level {NEWEST_LEVEL}"),
     ],
 )
 def test_finalizing_is_refused_while_a_member_is_older_or_unreachable(fusee, older, dead, text):
-    with staged(readable_level=2) as group:
+    with staged(readable_level=NEWEST_LEVEL) as group:
         group.change(older, readable_level=1)
         group.kill(*dead)
         result = run(fusee, group, "upgrade", "--finalize")
@@ -57,7 +58,7 @@ def test_finalizing_is_refused_while_a_member_is_older_or_unreachable(fusee, old
 
 
 def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee):
-    with staged(readable_level=2) as group:
+    with staged(readable_level=NEWEST_LEVEL) as group:
 
         def answer(slot, question):
             if len(raises_asked(group)) == 1:
@@ -71,7 +72,7 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
         again = run(fusee, group, "upgrade", "--finalize")
 
     assert (result.exit_code, again.exit_code) == (0, 0)
-    assert result.stdout.startswith("orders is at format level 2\n")
+    assert result.stdout.startswith(f"orders is at format level {NEWEST_LEVEL}\n")
     assert len(raises_asked(group)) == 2
 
 
@@ -80,7 +81,7 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
     [("level_not_read", 5, "refused: because"), ("not_near", 6, "Do not roll a replica back")],
 )
 def test_a_refusal_of_the_primary_is_told_from_an_unknown_outcome(fusee, reason, exit_code, text):
-    with staged(readable_level=2) as group:
+    with staged(readable_level=NEWEST_LEVEL) as group:
         group.on_question = lambda slot, question: No(reason, "because")
         result = run(fusee, group, "upgrade", "--finalize", "--timeout", "0.2")
 
@@ -88,7 +89,7 @@ def test_a_refusal_of_the_primary_is_told_from_an_unknown_outcome(fusee, reason,
 
 
 def test_nothing_is_asked_of_a_group_without_a_primary(fusee):
-    with staged(readable_level=2, is_leading=False, status="view_change") as group:
+    with staged(readable_level=NEWEST_LEVEL, is_leading=False, status="view_change") as group:
         result = run(fusee, group, "upgrade", "--finalize", "--timeout", "0.2")
 
     assert (result.exit_code, raises_asked(group)) == (4, [])

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import os
+from datetime import datetime
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import pytest
 from msgspec.structs import replace
 
-from fusee import Context, Engine, workflow
+from fusee import Context, Engine, Signal, workflow
 from fusee.admin.caller import ask
 from fusee.admin.founding_plan import CannotFound, plan_founding
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
@@ -32,6 +35,46 @@ async def echo(ctx: Context, text: str) -> str:
     return text
 
 
+ZONED = datetime(2027, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
+moment = Signal[datetime]("moment")
+
+
+class Late(Exception):
+    def __init__(self) -> None:
+        super().__init__("late")
+        self.status = HTTPStatus.GONE
+
+
+async def zoned(padding: str) -> datetime:
+    return ZONED
+
+
+async def late() -> None:
+    raise Late
+
+
+@workflow
+async def level_3_features(ctx: Context, given: datetime) -> dict[str, bool]:
+    """Return which of the values that only level 3 stores have come through."""
+    signalled = await ctx.wait_for(moment)
+    await ctx.step(zoned, "x" * 5_000)
+    returned = await ctx.step(zoned, "x" * 5_001)
+    times = {"input": given, "signal": signalled, "result": returned}
+    kept = {name: isinstance(at.tzinfo, ZoneInfo) for name, at in times.items()}
+    try:
+        await ctx.step(late)
+    except Late as error:
+        kept["failure"] = error.status is HTTPStatus.GONE
+    return kept
+
+
+async def features_of(run) -> set[str]:
+    await run.signal(moment, ZONED)
+    kept = await run.result()
+    kept["delta"] = any(entry.input_base for entry in await run.journal(full_inputs=False))
+    return {name for name, is_kept in kept.items() if is_kept}
+
+
 def group_at_level_1(directory: Path, names: str) -> Replicas:
     addresses = {name: address for name, address in free_addresses().items() if name in names}
     members = tuple(
@@ -40,7 +83,7 @@ def group_at_level_1(directory: Path, names: str) -> Replicas:
     for member in members:
         new = new_member(Founded(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
         make_directory(directory / member.name, new)
-    return Replicas(directory, [echo], addresses)
+    return Replicas(directory, [echo, level_3_features], addresses)
 
 
 def engine_levels(group: Replicas) -> set[int]:
@@ -78,6 +121,28 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
         await group.open("a")
         assert await group.engines["a"].get(echo, "before").result() == "1"
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
+    finally:
+        await asyncio.gather(*(group.close(name) for name in list(group.engines)))
+
+
+@pytest.mark.real
+@in_loop
+async def test_only_runs_that_start_after_the_raise_write_the_new_encodings(tmp_path):
+    group = group_at_level_1(tmp_path, "abc")
+    try:
+        await asyncio.gather(*(group.open(name) for name in "abc"))
+        for name, engine in group.engines.items():
+            assert await features_of(await engine.start(level_3_features, name, ZONED)) == set()
+        engine = group.engines["a"]
+        older = await engine.start(level_3_features, "older", ZONED)
+
+        while await ask_to_raise(group, NEWEST_LEVEL) != Replaced(2):
+            await asyncio.sleep(0.01)
+        await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
+        newer = await engine.start(level_3_features, "newer", ZONED)
+
+        assert await features_of(older) == {"signal"}  # Its sender follows the group's level.
+        assert await features_of(newer) == {"input", "signal", "result", "failure", "delta"}
     finally:
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))
 
