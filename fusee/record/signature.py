@@ -619,6 +619,6 @@ class _Resolver:
             written = getattr(annotation, "__forward_arg__", annotation)
             raise EncodeError(
                 f"{self._where}: the annotation {written!r} of {what} cannot be resolved: "
-                f"{exc}; define the name above the function, or import the name at run time, "
+                f"{exc}; define the name at the top level, or import the name at run time, "
                 "not only for type checkers"
             ) from exc
