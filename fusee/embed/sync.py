@@ -175,7 +175,7 @@ class SyncRun(Generic[R]):
         """Return the state of the run; see `Run.describe`."""
         return self._bridge.call(self._run.describe)
 
-    def journal(self, *, full_inputs: bool = False) -> list[JournalEntry]:
+    def journal(self, *, full_inputs: bool = True) -> list[JournalEntry]:
         """Return the operations of the run; see `Run.journal`."""
         return self._bridge.call(lambda: self._run.journal(full_inputs=full_inputs))
 

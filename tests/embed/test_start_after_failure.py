@@ -28,8 +28,9 @@ async def order(ctx: Context, does: str) -> None:
             await ctx.step(f"s{number}", charge)
     if does == "continue":
         return ctx.continue_as_new("read")
-    if does != "complete":
-        raise ValueError("a typo")
+    if does == "complete":
+        return None
+    raise ValueError("a typo")
 
 
 async def warnings_of_a_second_start(does: str, caplog: pytest.LogCaptureFixture) -> list[str]:

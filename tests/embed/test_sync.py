@@ -47,9 +47,12 @@ def memory() -> Engine:
     return Engine.open(":memory:", workflows=[doubled, waiting])
 
 
-def parameters(cls: type) -> dict[str, list[str]]:
-    methods = inspect.getmembers(cls, inspect.isfunction)
-    return {name: list(inspect.signature(m).parameters) for name, m in methods if name[0] != "_"}
+def parameters(cls: type) -> dict[str, list[object]]:
+    return {
+        name: [(p.name, p.kind, p.default) for p in inspect.signature(method).parameters.values()]
+        for name, method in inspect.getmembers(cls, inspect.isfunction)
+        if not name.startswith("_")
+    }
 
 
 def test_every_call_of_an_engine_and_of_a_run_has_a_blocking_form() -> None:
@@ -132,11 +135,8 @@ def test_closing_releases_waiting_threads_and_refuses_later_calls() -> None:
 
 
 def test_a_locked_directory_is_refused_or_waited_for(tmp_path: Path) -> None:
-    second = Engine.open(tmp_path / "data", workflows=[doubled])
-    with (
-        ThreadPoolExecutor(1) as pool,
-        Engine.open(tmp_path / "data", workflows=[doubled]) as first,
-    ):
+    first, second = (Engine.open(tmp_path / "data", workflows=[doubled]) for _ in "12")
+    with ThreadPoolExecutor(1) as pool, first:
         with pytest.raises(fusee.DirectoryLocked):
             second.sync.open(lock_timeout="150ms")
         opening = pool.submit(second.sync.open, lock_timeout="5m")
