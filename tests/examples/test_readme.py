@@ -17,19 +17,32 @@ def quickstart() -> str:
     return program
 
 
-@pytest.mark.real
-def test_the_quickstart_runs(tmp_path: Path) -> None:
-    (tmp_path / "shop.py").write_text(quickstart().replace('"10m"', '"10ms"'))
-
-    done = subprocess.run(
+def run_quickstart(folder: Path, cool_off: str) -> subprocess.CompletedProcess[str]:
+    """Run the program with another duration, and let it print a line for each charge."""
+    program = quickstart().replace('"10m"', repr(cool_off))
+    (folder / "shop.py").write_text(program.replace('return f"ch_', 'print(key); return f"ch_'))
+    return subprocess.run(
         [sys.executable, "shop.py"],
-        cwd=tmp_path,
+        cwd=folder,
         env={"PYTHONPATH": str(ROOT)},
         capture_output=True,
         text=True,
         check=False,
     )
 
-    assert done.stderr == ""
-    assert done.stdout == "ch_order-123/1/2_19.80\n"
-    assert (tmp_path / "data").is_dir()
+
+@pytest.mark.real
+def test_the_quickstart_charges_once_and_then_prints_the_recorded_result(tmp_path: Path) -> None:
+    first, second = run_quickstart(tmp_path, "10ms"), run_quickstart(tmp_path, "10ms")
+
+    assert (first.stdout, first.stderr) == ("order-123/1/2\nch_order-123/1/2_19.80\n", "")
+    assert (second.stdout, second.stderr) == ("ch_order-123/1/2_19.80\n", "")
+
+
+@pytest.mark.real
+def test_a_typo_after_the_charge_does_not_lead_to_a_second_charge(tmp_path: Path) -> None:
+    first, mended = run_quickstart(tmp_path, "10 mnutes"), run_quickstart(tmp_path, "10ms")
+
+    assert (first.stdout, mended.stdout) == ("order-123/1/2\n", "")
+    assert "run order-123/1 failed" in first.stderr
+    assert "run order-123/1 failed" in mended.stderr
