@@ -95,7 +95,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
             " SELECT name FROM names WHERE name IS NOT NULL LIMIT ?",
             (KEYS_MAX,),
         )
-        return (name for (name,) in found.fetchall())
+        return iter(dict.fromkeys((*(name for (name,) in found.fetchall()), *self._declared)))
 
     def __len__(self) -> int:
         return len(list(iter(self)))

@@ -65,6 +65,21 @@ async def test_a_list_goes_on_where_its_cursor_says_and_runs_that_began_since_mo
 
 
 @in_loop
+async def test_a_list_by_a_name_in_another_case_goes_on_when_no_run_has_that_name() -> None:
+    async with opened() as engine:
+        for number in range(2):
+            await engine.run(sized, f"r{number}", number)
+        first = engine.runs("SIZE >= 0 ORDER BY size DESC", limit=1)
+        assert [row.id async for row in first] == ["r1"]
+        for number in range(2):
+            await engine.delete(f"r{number}")
+
+        second = engine.runs("SIZE >= 0 ORDER BY size DESC", cursor=first.cursor)
+
+        assert [row.id async for row in second] == []
+
+
+@in_loop
 async def test_a_long_list_comes_in_pages_and_is_whole() -> None:
     async with opened() as engine:
         for number in range(230):
