@@ -338,7 +338,11 @@ def test_signals_sent_at_once_without_an_owner_wait_for_one_another(start_fusee,
     senders = [start_fusee("runs", "signal", "order-1", "go", n, "--dir", shop_dir) for n in "123"]
     outcomes = [(sender.communicate(timeout=300), sender.returncode) for sender in senders]
 
-    assert outcomes == [(("signalled (durable)\n", ""), 0)] * 3
+    warning = (
+        "fusee: warning: order-1/1 is not waiting for signal 'go', which stays buffered; the run"
+        " waits for 'review'\n"
+    )
+    assert outcomes == [(("signalled (durable)\n", warning), 0)] * 3
     shown = fusee("runs", "show", "order-1", "--dir", shop_dir).stdout
     assert "unread signals: go ×3" in shown
 
