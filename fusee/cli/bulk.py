@@ -9,6 +9,7 @@ import re
 import sys
 import time
 from collections.abc import Callable, Container, Iterable
+from contextlib import redirect_stdout
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
@@ -121,7 +122,8 @@ def for_each(
     runs, still_matches = _chosen(target, bulk.query, follows_chains)
     if runs and not bulk.is_agreed:
         still_matches(runs[0])  # That adds two conditions: if they are too many, nobody is asked.
-        click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
+        with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
+            click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
     outdated = _CHAIN_ENDED if follows_chains else ()
     return each(named, act, bulk.pause_s, how_to_go_on, still_matches, outdated)

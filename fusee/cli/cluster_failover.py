@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
+from contextlib import redirect_stdout
 from typing import TYPE_CHECKING
 
 import click
@@ -110,7 +111,8 @@ def _confirm(view: GroupView, move: Move, grace_s: float) -> None:
         " milliseconds more; nothing acknowledged is lost.",
         err=True,
     )
-    typed = click.prompt("Type the cluster's name to go on", err=True)
+    with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
+        typed = click.prompt("Type the cluster's name to go on", err=True)
     if typed != view.cluster:
         raise CommandFailed(ExitCode.REFUSED, "that is not its name; nothing was changed")
 
