@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
-	test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
+	test-floors test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-engines clean wheels test-ansible demo-ansible
 
 ifndef PYTHON
@@ -43,7 +43,7 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 
 test: lint types unit ## lint, types, and every test that is not marked slow
 
-test-all: test test-slow test-evict test-pythons test-loops ## also the slow tests, other Pythons and uvloop
+test-all: test test-slow test-evict test-pythons test-floors test-loops ## also the slow tests, other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## ruff, and import-linter's floors and purity contract
 	@$(BIN)/ruff check .
@@ -68,6 +68,9 @@ test-evict: $(DEV)
 
 test-pythons: $(DEV) ## the tests that depend on the interpreter, on each other supported Python
 	@.ci/other-pythons $(BIN)/python $(VERSIONS)
+
+test-floors: $(PROJECT) ## the tests that use a dependency, on the lowest version of each and on SQLite 3.34
+	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
 
 # If test-pythons has set up 3.14, use it: this also covers real processes on that version.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
@@ -148,7 +151,7 @@ bench-engines: $(PROJECT) ## compare with other engines, which it installs and s
 	@$(BIN)/python -m bench.engines $(ARGS)
 
 clean: ## remove what the other targets made
-	rm -rf .venv .venv-3.* .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	rm -rf .venv .venv-3.* .venv-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-ansible .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import gc
+import inspect
 import os
 import signal
 import tempfile
 from collections.abc import Iterator
+from functools import partialmethod
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings, strategies
 
 from fusee.io.file_systems import is_memory
@@ -26,6 +29,10 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("here")
+
+if "mix_stderr" in inspect.signature(CliRunner).parameters:
+    # Click 8.1 keeps stderr apart from stdout only on request. Later versions always do.
+    CliRunner.__init__ = partialmethod(CliRunner.__init__, mix_stderr=False)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
