@@ -1,11 +1,11 @@
-"""Putting the log of a member together from its frames, in the order in which they were written.
+"""Assemble a replica's log from its frames, in the order in which they were written.
 
-Every frame says which batch came before it in its log, so a missing one is no riddle:
+Every frame names the previous batch of its log, so the scan can identify a batch that is missing:
 
     batch 7 | garbage | batch 9, after 8 with hash h      ->  8 is damaged, and its hash is h
 
-and it says which log it belongs to, so that a bracket whose end cannot be read counts if
-anything was written on top of it (I-1, I-3).
+Every frame also names the log that it belongs to. So a bracket whose last frame is unreadable still
+counts as installed if a later frame belongs to its log (I-1, I-3).
 """
 
 from __future__ import annotations
@@ -29,36 +29,39 @@ if TYPE_CHECKING:
 
 
 class Unclear(Exception):
-    """Frames do not add up to a log: more is damaged than the others can say."""
+    """The frames do not form a consistent log: too much is damaged to infer from the rest."""
 
 
 class Assembly:
-    """What the frames read so far add up to."""
+    """The log and the open bracket that result from the frames read so far."""
 
     def __init__(self, base: LogBase) -> None:
         self.content = LogContent(base)
         self.ts_us = 0
         self.candidates: dict[BatchId, Batch] = {}
-        """Batches of brackets at ops where the log has a gap: they may fill it (H-11)."""
+        """Batches from brackets, at ops where the log has a gap. They may fill it (H-11)."""
         self._candidate_bytes = 0
         self.may_miss_batch = False
         """Whether a frame is missing that may have held the log's next batch."""
         self._may_miss_staged = False
-        """The same of the bracket, or of its beginning."""
+        """Whether a frame is missing that may have begun or continued a bracket."""
         self._earlier: Bracket | None = None
-        """The damaged bracket before one whose beginning is missing: it may be in force."""
+        """The damaged bracket before one whose first frame is missing.
+
+        It may have been installed.
+        """
 
     def skip(self) -> None:
-        """A frame is missing before the next one, and nobody has said which."""
+        """Record that at least one unidentified frame is missing before the next one."""
         self.may_miss_batch = self._may_miss_staged = True
 
     def take(self, envelope: Envelope, unit: bytes, body: bytes | None, place: FramePlace) -> None:
-        """Take the next frame. `unit` is its first one; `body` is None where it is damaged.
+        """Add the next frame. `unit` is its first unit, and `body` is None if it is damaged.
 
-        Raises `Unclear`, and `BadBatch` for a batch of a later format, which is no damage.
+        The log may start inside the bracket that installed it. Later frames of an older log were
+        written before that bracket was complete, and are skipped.
 
-        The log may begin inside the bracket that brought it. What follows there and is of an older
-        log was written before the bracket was in force.
+        Raises `Unclear` if the frame does not fit, and `BadBatch` for a batch of a newer format.
         """
         is_batch = envelope.kind == FrameKind.BATCH
         if envelope.log_gen + (is_batch and envelope.log_gen % 2) < self.content.log_gen:
@@ -120,7 +123,7 @@ class Assembly:
         if envelope.body_hash != NO_HASH:
             head = BatchId(envelope.op, envelope.body_hash)
         elif envelope.op != head.op:
-            return  # Of a time when this was a lone log: the next batch says more.
+            return  # A standalone engine's seal has no hash. The next batch will name the op.
         self.settle(envelope.log_gen, head)
         self._reach(self.content.log, head)
 
@@ -128,16 +131,16 @@ class Assembly:
 
     @property
     def last_begun(self) -> Bracket | None:
-        """The last bracket of which it is known what it lies on, unless that is in force."""
+        """The last bracket whose base log is known, or None if that bracket is installed."""
         bracket = self.content.bracket
         return bracket if bracket is None or bracket.is_begun else self._earlier
 
     def _bracket(self, log_gen: int, base: BatchId) -> Bracket:
-        """Return the bracket that a frame belongs to; its beginning may be damaged."""
+        """Return the bracket of a frame, creating it if its INST_BEGIN frame may be damaged."""
         content = self.content
         if content.bracket is None or content.bracket.log_gen != log_gen:
             if not self._may_miss_staged:
-                raise Unclear("a batch of a bracket that never began")
+                raise Unclear("a batch belongs to a log replacement that has no start frame")
             self._earlier = self.last_begun
             content.bracket = Bracket(log_gen, base, 0, is_begun=False)
         return content.bracket
@@ -151,12 +154,12 @@ class Assembly:
         stretch = bracket.stretch
         if stretch.base != note.base:
             if bracket.is_begun or stretch.base.op != note.base.op + 1:
-                raise Unclear("the two ends of a bracket name different beginnings")
+                raise Unclear("the two ends of a log replacement name different bases")
             stretch.miss_first(note.base)
         self._reach(stretch, note.head)
         bracket.view, bracket.start = envelope.accept_view, note.start
         if not bracket.is_begun:
-            # What INST_BEGIN would have said: on top of which log this one was laid down (S-19).
+            # INST_BEGIN is missing, so learn here which log this bracket was written on (S-19).
             self.settle(note.log_gen, note.base)
             if note.base.op > self.content.log.head.op:
                 self._reach(self.content.log, note.base)
@@ -165,34 +168,34 @@ class Assembly:
             self._adopt(bracket)
 
     def settle(self, log_gen: int, head: BatchId) -> None:
-        """Something was written on top of a log: it is in force, if its bracket is damaged too."""
+        """Make log `log_gen` current, even if its bracket is damaged: later writes rely on it."""
         content = self.content
         if log_gen == content.log_gen:
             return
         bracket = self.last_begun
         if bracket is None or bracket.log_gen + 1 != log_gen:
-            raise Unclear("the log that was in force here cannot be read")
+            raise Unclear("the log that this frame belongs to cannot be read")
         if bracket is content.bracket and head.op >= bracket.stretch.head.op:
             self._reach(bracket.stretch, head)
         self._adopt(bracket)
 
     def _adopt(self, bracket: Bracket) -> None:
-        """Let a bracket's log be in force; what the old one missed is behind its base."""
+        """Make a bracket's log current. Any batch that the old log lacked comes after its base."""
         log = self.content.log
         if not log.base.op <= bracket.stretch.base.op <= log.head.op:
-            raise Unclear("a bracket begins behind a batch that the log does not have")
+            raise Unclear("a log replacement starts after a batch that is not in the log")
         if bracket is self.content.bracket:
             self.may_miss_batch = self._may_miss_staged
         self.content.adopt(bracket)
         self._earlier = None
 
     def _reach(self, stretch: Stretch, before: BatchId) -> None:
-        """Let a log go up to the batch that the next frame says came before it."""
+        """Extend a log to `before`, the next frame's predecessor. Skipped ops become damaged."""
         is_log = stretch is self.content.log
         if before != stretch.head:
             may_miss = self.may_miss_batch if is_log else self._may_miss_staged
             if not may_miss or before.op <= stretch.head.op:
-                raise Unclear(f"what followed op {stretch.head.op} cannot be told")
+                raise Unclear(f"cannot determine which batch followed op {stretch.head.op}")
             stretch.miss(before)
         if is_log:
             self.may_miss_batch = False
@@ -201,8 +204,8 @@ class Assembly:
 
 
 def _prev_in(unit: bytes) -> bytes:
-    """Return the hash of the batch before a damaged one, from the first unit of its frame."""
+    """Return a damaged batch's `prev` hash, read from the first unit of its frame."""
     try:
         return decode_header(unit[ENVELOPE_SIZE : ENVELOPE_SIZE + HEADER_SIZE]).prev
     except BadBatch as bad:
-        raise Unclear(f"a damaged batch does not say what it follows: {bad}") from None
+        raise Unclear(f"cannot identify the predecessor of a damaged batch: {bad}") from None

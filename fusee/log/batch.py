@@ -1,13 +1,13 @@
-"""The canonical batch: the unit of the log and of replication.
+"""The batch: the unit of the log and of replication.
 
-Its bytes are the same on every replica, for ever: a batch that a later view inherits
-keeps them (B-1), and its identity is `(op, hash)`, never the op alone (B-2).
+A batch has the same bytes on every replica, and keeps them when a later view inherits it (B-1). Its
+identity is `(op, hash)`, never the op alone (B-2).
 
     header | section table | sections
 
-The hash covers the header, the header holds the hash of everything behind it. So the
-header alone proves which batch this is: a replica whose copy of the content is damaged
-still knows what it must ask the others for. Padding is never part of a batch.
+The batch's hash covers the header, and the header holds the hash of the payload. So the header
+alone identifies the batch, and a replica with a damaged payload still knows what to request from
+its peers. Padding is never part of a batch.
 
 Format: docs/internals/log.md.
 """
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 BATCH_FORMAT = 1
 SECTIONS_MAX = 4096
-"""Bound of the section table; shard counts stay far below it."""
+"""The most sections in one batch. Shard counts stay far below it."""
 
 _MAGIC = b"FsBt"
 _HEADER = Struct("<4sBBH16sIIQQ16sQQII16s16s")
@@ -41,12 +41,12 @@ _TABLE_ROW_SIZE = _TABLE_ROW.size
 _pack_row = _TABLE_ROW.pack
 _pack_unhashed = _UNHASHED.pack
 _NEW_HASH = blake2b(digest_size=HASH_SIZE).copy
-"""A fresh hash: copying an empty one is cheaper than parsing the arguments of another."""
+"""Return a new hasher. Copying an empty one is cheaper than calling the constructor."""
 _HASHED_SIZE = _UNHASHED.size
 
 HEADER_SIZE = _HEADER.size
 BATCH_BYTES_MAX = FRAME_BYTES_MAX - 64 * 1024 - FRAME_BYTES_MAX // 64
-"""Largest batch: what a frame holds beside its envelope and 8 bytes of tag per 512."""
+"""The largest batch that fits in a frame, after the envelope and 8 tag bytes per 512."""
 
 _PAYLOAD_BYTES_MAX = BATCH_BYTES_MAX - HEADER_SIZE
 
@@ -55,7 +55,7 @@ assert _HEADER.size == _HASHED_SIZE + HASH_SIZE
 
 
 class BatchKind(IntEnum):
-    """Who applies the batch: the engine, or the protocol before it."""
+    """The type of a batch. The engine applies DATA batches, and the protocol applies the others."""
 
     DATA = 1
     EPOCH = 2
@@ -67,7 +67,7 @@ _KINDS = {int(kind): kind for kind in BatchKind}
 
 
 class BatchFault(StrEnum):
-    """Why bytes are not a batch."""
+    """Why bytes are not a valid batch."""
 
     SHORT = "shorter than a batch header"
     NOT_A_BATCH = "no batch magic"
@@ -83,7 +83,7 @@ class BatchFault(StrEnum):
 
 
 class BadBatch(ValueError):
-    """Foreign bytes are not a batch. `fault` names why."""
+    """The bytes are not a valid batch. `fault` gives the reason."""
 
     def __init__(self, fault: BatchFault) -> None:
         super().__init__(str(fault))
@@ -91,7 +91,7 @@ class BadBatch(ValueError):
 
 
 class BatchHeader(msgspec.Struct, frozen=True, gc=False):
-    """What the first 120 bytes of a batch say, proven by `hash`, in their order."""
+    """The fields of a batch's 120-byte header, in their order on disk, verified by `hash`."""
 
     kind: int
     group_id: bytes
@@ -109,10 +109,11 @@ class BatchHeader(msgspec.Struct, frozen=True, gc=False):
 
 
 class Batch(msgspec.Struct, frozen=True, gc=False):
-    """One batch. `data` is its canonical bytes and everything else is read from them.
+    """One batch. `data` holds its canonical bytes, and the other fields are decoded from them.
 
-    `commit_op` is the primary's commit when it sealed the batch, `view` the view in which
-    it was first proposed, `group_count` how many atomic groups (tickets) it carries.
+    `commit_op` is the primary's commit position when it built the batch. `view` is the view in
+    which the batch was first proposed. `group_count` is the number of atomic groups (tickets) in
+    it.
     """
 
     op: OpNumber
@@ -140,7 +141,7 @@ def build_batch(
     kind: int = DATA,
     group_count: int = 0,
 ) -> Batch:
-    """Return the batch of these sections, which come in ascending order of shard."""
+    """Build a batch from `sections`, which must be in ascending order of shard."""
     if len(sections) == 1:
         shard, content = sections[0]
         payload = _pack_row(shard, len(content)) + content
@@ -174,7 +175,7 @@ def build_batch(
 
 
 def _join_sections(sections: Sequence[tuple[int, bytes]]) -> bytes:
-    """Return the section table and the sections behind it."""
+    """Return the section table followed by the sections."""
     assert len(sections) <= SECTIONS_MAX
     if not sections:
         return b""
@@ -184,7 +185,7 @@ def _join_sections(sections: Sequence[tuple[int, bytes]]) -> bytes:
 
 
 def decode_header(data: bytes | memoryview) -> BatchHeader:
-    """Read the first bytes of a batch. Raises `BadBatch`; says nothing about the content."""
+    """Decode and verify a batch's header, without checking the payload. Raises `BadBatch`."""
     if len(data) < HEADER_SIZE:
         raise BadBatch(BatchFault.SHORT)
     magic, batch_format, kind, flags, *rest = _HEADER.unpack_from(data)
@@ -237,7 +238,7 @@ def decode_batch(data: bytes | memoryview) -> Batch:
 
 
 def _check_table(payload: memoryview, section_count: int) -> None:
-    """Refuse a table that is not the one `build_batch` writes: one content, one encoding."""
+    """Reject any section table that `build_batch` would not write. The encoding must be unique."""
     rest_bytes = len(payload) - section_count * _TABLE_ROW_SIZE
     last = -1
     for row in range(section_count):
@@ -264,7 +265,7 @@ def sections(batch: Batch) -> list[tuple[int, memoryview]]:
 
 
 def joined_sections(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], bytes]:
-    """Return the shards of each batch, ascending, and all their sections one behind the other.
+    """Return the shards of each batch, in ascending order, and all their sections concatenated.
 
     A batch that is not of kind DATA counts as empty.
     """

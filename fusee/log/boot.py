@@ -1,4 +1,4 @@
-"""The superblock of the next boot: what an open promises before its first frame (R-4, S-11)."""
+"""Compute the superblock that an open must save before it writes its first frame (R-4, S-11)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SEQ_GAP = 1024
 """Every boot starts this far above any local_seq an earlier one can have used."""
 
 LIVES_KEPT = 16
-"""So many starts a directory can be asked for."""
+"""How many recent starts of a directory keep their random ID, for rollback detection."""
 
 assert SEQ_GAP > WRITES_IN_FLIGHT_MAX * BRACKET_WRITE_BYTES // BLOCK_SIZE, "frames in flight"
 
@@ -25,12 +25,13 @@ assert SEQ_GAP > WRITES_IN_FLIGHT_MAX * BRACKET_WRITE_BYTES // BLOCK_SIZE, "fram
 def next_boot(
     superblock: Superblock, end: LogEnd, newest_segment: int, life: bytes = b""
 ) -> Superblock:
-    """Return the superblock of this boot, written before its first frame (R-4, S-11).
+    """Return the superblock for this boot, to be saved before its first frame (R-4, S-11).
 
-    A member of a group has drawn `life` for it: the others tell copies of a directory by that.
+    `life` is the random ID that a group member has drawn for this start. Its peers use it to tell
+    copies of a directory apart.
 
-    A crash may have come between making a segment and noting it. It is noted now, for this
-    boot may write there and a file that vanishes must be missed.
+    A crash may have left a segment that the superblock does not record yet. It is recorded now,
+    because this boot may write to it, and a later open must notice if the file disappears.
     """
     unknown = superblock.unknown
     if unknown is not None and end.op >= unknown.last_op:

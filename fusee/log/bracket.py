@@ -1,19 +1,18 @@
-"""Install brackets: how one log replaces another in a single step (I-1).
+"""Install brackets: the frames that atomically replace the end of a replica's log (I-1).
 
     INST_BEGIN | batch batch batch ... | INST_COMMIT
 
-Until the last frame is durable the log before the bracket is in force, whatever lies in
-between. Which log a frame belongs to says its `log_gen`, drawn anew for each bracket from the
-local_seq of its first frame, and so never used twice on one disk:
+The old log stays current until INST_COMMIT is durable. A frame's `log_gen` tells which log it
+belongs to. Each bracket derives a new value from the local_seq of its first frame, so no value is
+used twice on one disk:
 
-    0        the log that the directory was made with
+    0        the log that the directory was created with
     odd      a batch between INST_BEGIN and INST_COMMIT
-    even     the log of the bracket that had this number less one, in force
+    even     the log installed by the bracket whose number is one less
 
-A batch of the log in force that is there already is one whose first place is damaged (H-1).
-
-What INST_BEGIN and INST_COMMIT say fits the first unit of their frame, so that damage
-elsewhere in the block does not matter.
+If the current log gets a batch for an op that it already has, that batch replaces a damaged copy
+(H-1). The bodies of INST_BEGIN and INST_COMMIT fit in the first unit of their frames, so damage
+elsewhere in the block does not affect them.
 
 Format: docs/internals/log.md.
 """
@@ -29,16 +28,16 @@ from fusee.log.tags import UNIT_CONTENT
 
 
 class Note(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What both ends of a bracket say."""
+    """The body of an INST_BEGIN or INST_COMMIT frame."""
 
     base: BatchId
     """The last batch that both logs share."""
     head: BatchId
-    """Of INST_BEGIN: the head of the log in force; of INST_COMMIT: that of the new one."""
+    """In INST_BEGIN, the head of the old log. In INST_COMMIT, the head of the new log."""
     start: BatchId = BatchId()
-    """Of INST_COMMIT: where the log of its view began, which the superblock will vouch for."""
+    """In INST_COMMIT, the head that the view began with. It becomes the superblock's `vouch`."""
     log_gen: int = 0
-    """That of the log in force when the bracket began."""
+    """The `log_gen` of the log that was current when the bracket began."""
 
 
 encode_note = msgspec.msgpack.Encoder().encode
@@ -67,10 +66,10 @@ def bracket_gen(local_seq: int) -> int:
 
 
 def begins_write(envelope: Envelope) -> bool:
-    """Whether a frame is the first of its write, so that all before it was durable.
+    """Return whether a frame is the first of its write, which proves all earlier frames durable.
 
-    The frames of a bracket go out together, like batches that waited for one write, and a seal
-    with the batch that it follows: they prove nothing about each other.
+    Frames of one write prove nothing about each other. One write may hold the frames of a bracket,
+    several waiting batches, or a batch and its seal.
     """
     if envelope.kind == FrameKind.BATCH:
         return envelope.log_gen % 2 == 0 and envelope.durable_op == envelope.op - 1

@@ -1,7 +1,7 @@
-"""Following the chain of frames: does what lies here continue it?
+"""Follow the chain of frames: check whether the frame at an offset continues it.
 
-The fast half of the scan, and all of a later read. It says yes or no; why not is the
-business of `fusee.log.damage`, which may take its time.
+This is the fast path of the recovery scan, and later reads use it too. It only answers yes or no.
+`fusee.log.damage` does the slower work of finding out why a frame is missing.
 """
 
 from __future__ import annotations
@@ -33,9 +33,10 @@ if TYPE_CHECKING:
 
 
 class Chain:
-    """The last accepted frame and batch, which the next ones must continue.
+    """The last accepted frame and batch, which the next frame must continue.
 
-    Physically by `prev_local`, `local_seq` and `boot_count` (S-2), canonically by `hash`.
+    Frames on this disk are linked by `prev_local`, `local_seq` and `boot_count` (S-2). Batches are
+    linked by `hash`.
     """
 
     __slots__ = (
@@ -64,14 +65,14 @@ class Chain:
         self.witnessed_op = 0
         self.boot_count_max = superblock.boot_count
         self.is_of_group = superblock.is_of_group
-        # A member lays the log of a view down before its log view is durable (I-2).
+        # A group member writes a view's log before it saves that view as its log view (I-2).
         self.view_max = superblock.view if self.is_of_group else superblock.log_view
         self.group_id = superblock.group_id
 
     def is_continued_by(self, envelope: Envelope) -> bool:
-        """Whether the frame was written next after the last accepted one.
+        """Return whether the frame was written directly after the last accepted one.
 
-        Within one boot local_seq is dense; a later boot starts above everything before it.
+        Within one boot, local_seq increases by one. A later boot starts above all earlier values.
         """
         if envelope.prev_local != self.prev_local or envelope.boot_count > self.boot_count_max:
             return False
@@ -80,9 +81,10 @@ class Chain:
         return envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
 
     def is_disowned_by(self, envelope: Envelope, offset: int) -> bool:
-        """Whether a later boot wrote the frame that lies next behind another last one (S-18).
+        """Return whether the next frame on disk is of a later boot and names another predecessor.
 
-        The first frame of a segment may follow any frame; others follow the one before them.
+        That proves that the disk lost a write (S-18). The first frame of a segment is exempt,
+        because its predecessor may be anywhere in the previous segment.
         """
         is_later = envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
         follows_another = offset > DATA_START and envelope.prev_local != self.prev_local
@@ -110,7 +112,10 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 
 def frame_at(window: Window, offset: int) -> tuple[Envelope, bytes, int] | None:
-    """Return envelope, body and size of the frame at `offset` if all of it is its own."""
+    """Return the envelope, body and size of the frame at `offset`, or None if it is not intact.
+
+    This checks the envelope's hash and the tag of every unit, but not the body's hash.
+    """
     if offset + BLOCK_SIZE > window.size_bytes:
         return None
     units = BLOCK.unpack_from(window.get(offset, BLOCK_SIZE))
@@ -132,7 +137,7 @@ def frame_at(window: Window, offset: int) -> tuple[Envelope, bytes, int] | None:
 
 
 def next_frame(window: Window, offset: int, chain: Chain) -> Frame | None:
-    """Return the frame at `offset` if it is whole and continues the chain, else None."""
+    """Return the frame at `offset` if it is intact and continues the chain, else None."""
     found = frame_at(window, offset)
     if found is None:
         return None
@@ -171,7 +176,10 @@ def _body(envelope: Envelope, body: bytes, chain: Chain) -> Batch | None:
 def _superblock_regressed(
     window: Window, offset: int, envelope: Envelope, chain: Chain
 ) -> SuperblockRefused:
-    """Case 8: the only witness a disk has of a superblock that went back in time (S-5)."""
+    """Return the error for a frame of a later view than the superblock has (case 8, S-5).
+
+    Such a frame is the only local evidence that the superblock was rolled back.
+    """
     return SuperblockRefused(
         SuperblockFault.OUTDATED,
         f"{window.file}, byte {offset}, op {envelope.op}: case 8: written in view"
@@ -182,7 +190,7 @@ def _superblock_regressed(
 
 
 class Walk:
-    """A way along the chain, frame by frame and from segment to segment."""
+    """A cursor that follows the chain frame by frame, across segments."""
 
     def __init__(self, chain: Chain, windows: list[Window], offset: int, index: int = 0) -> None:
         self.chain = chain
@@ -209,16 +217,16 @@ class Walk:
         )
 
     def peek(self) -> Frame | None:
-        """Return the next frame, having moved to the segment it lies in; None at the end.
+        """Return the next frame and move to its segment, or return None at the end of the log.
 
-        The next segment is tried whatever lies here: a frame that was torn here may have been
-        followed by one that no longer fitted, and the chain decides.
+        The next segment is tried whatever the current offset holds. After a torn frame here, a
+        later boot may have written one that fitted only in the next segment.
         """
         frame = next_frame(self.window, self.offset, self.chain)
         if frame is None and self.index + 1 < len(self.windows):
             here = frame_at(self.window, self.offset)
             if here is not None and self.chain.is_disowned_by(here[0], self.offset):
-                return None  # What goes on in the next segment was given up, too.
+                return None  # The later boot abandoned the next segment's frames too.
             frame = next_frame(self.windows[self.index + 1], DATA_START, self.chain)
             if frame is not None:
                 self.index += 1

@@ -1,8 +1,8 @@
-"""Which batch each op of a member's log is, and where it lies, as frames come and go.
+"""An in-memory map from each op of a replica's log to the position of its frame.
 
-Batches of one log may lie anywhere: a bracket replaces the end of the log in force, a batch
-whose place was damaged lies further behind. So each op has a place of its own here, packed
-into eight bytes; hashes are kept of damaged batches only, for the others prove themselves.
+The batches of a log are not contiguous on disk: a bracket replaces the end of the log, and a
+repaired batch is written after the head. So each op has its own position, packed into eight bytes.
+Hashes are kept only for damaged batches, because the others can be read from disk.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _NOWHERE = 0
 
 
 class FramePlace(msgspec.Struct, frozen=True, gc=False):
-    """Where a frame lies."""
+    """The position and size of a frame on disk."""
 
     segment: int
     offset: int
@@ -39,7 +39,7 @@ def _unpack(packed: int) -> FramePlace:
 
 
 class Stretch:
-    """Consecutive batches behind `base`."""
+    """The positions of a range of consecutive batches, from after `base` up to `head`."""
 
     __slots__ = ("_places", "base", "commit_op", "covered", "damaged", "head")
 
@@ -47,21 +47,24 @@ class Stretch:
         self.base = base
         self.head = base
         self.commit_op = 0
-        """Up to here its own batches say that it is decided; others are of another log (S-17)."""
+        """The highest commit position in this range's own batches.
+
+        Other logs do not count (S-17).
+        """
         self.damaged: dict[int, bytes] = {}
-        """Op -> hash of batches whose body cannot be read; empty where nothing tells it yet."""
+        """The hashes of unreadable batches, by op. A hash is empty while it is unknown."""
         self.covered = BatchId()
-        """The last batch that cannot be read and is not missed."""
+        """The last unreadable batch that needs no repair, because a checkpoint covers it."""
         self._places = array("Q")
 
     def append(self, batch: BatchId, place: FramePlace) -> None:
-        """Take the next batch."""
+        """Append the next batch, whose frame is at `place`."""
         assert batch.op == self.head.op + 1, "ops are dense"
         self._places.append(_pack(place))
         self.head = batch
 
     def miss(self, batch: BatchId) -> None:
-        """Go up to a batch of which no more is known than which one it is."""
+        """Extend the range up to `batch`, marking it and all skipped ops as damaged."""
         assert batch.op > self.head.op, "ops are dense"
         for op in range(self.head.op + 1, batch.op + 1):
             self._places.append(_NOWHERE)
@@ -70,14 +73,14 @@ class Stretch:
         self.head = batch
 
     def miss_first(self, base: BatchId) -> None:
-        """Let the stretch begin one batch earlier; the one it began behind is missing."""
+        """Move the base back by one batch, and mark the old base as damaged."""
         assert base.op == self.base.op - 1
         self._places.insert(0, _NOWHERE)
         self.damaged[self.base.op] = self.base.hash
         self.base = base
 
     def mend(self, batch: BatchId, place: FramePlace) -> bool:
-        """Let a damaged batch lie elsewhere; return whether it was this very one."""
+        """Record a new copy of a damaged batch. Return False if no such batch is damaged."""
         if self.damaged.get(batch.op) not in (batch.hash, b""):
             return False
         del self.damaged[batch.op]
@@ -85,17 +88,17 @@ class Stretch:
         return True
 
     def lose(self, batch: BatchId) -> None:
-        """A batch that lay where it was written cannot be read any more."""
+        """Mark a batch as damaged, because it can no longer be read."""
         self.damaged[batch.op] = batch.hash
         self._places[batch.op - self.base.op - 1] = _NOWHERE
 
     def name(self, batch: BatchId) -> None:
-        """Learn which batch it was that is damaged at an op."""
+        """Record the hash of a damaged batch, if it was unknown."""
         if self.damaged.get(batch.op) == b"":
             self.damaged[batch.op] = batch.hash
 
     def replace_after(self, other: Stretch) -> None:
-        """Put another stretch behind the batch that it begins behind."""
+        """Replace the batches after `other.base` with those of `other`."""
         op = other.base.op
         assert self.base.op <= op <= self.head.op, "a log that does not follow this one"
         self.name(other.base)
@@ -107,26 +110,26 @@ class Stretch:
         self.head = other.head
 
     def cover(self, op: int) -> None:
-        """Miss nothing that is damaged up to an op: a checkpoint holds it."""
+        """Forget the damaged batches up to `op`, because a checkpoint covers them."""
         for covered in sorted(damaged for damaged in self.damaged if damaged <= op)[-1:]:
             self.covered = BatchId(covered, self.damaged[covered])
         self.damaged = {damaged: known for damaged, known in self.damaged.items() if damaged > op}
 
     def let_go(self, base: BatchId) -> None:
-        """Begin behind a later batch."""
+        """Drop the batches up to `base`, which becomes the new base."""
         del self._places[: base.op - self.base.op]
         self.base = base
         self.cover(base.op)
 
     def place_of(self, op: int) -> FramePlace | None:
-        """Return where a batch lies; None where it is damaged, or not in this stretch."""
+        """Return the position of a batch, or None if it is damaged or outside this range."""
         index = op - self.base.op - 1
         packed = self._places[index] if 0 <= index < len(self._places) else _NOWHERE
         return _unpack(packed) if packed else None
 
 
 class Bracket:
-    """A log that is being laid down beside the one in force."""
+    """A replacement log that is being written and is not current yet."""
 
     __slots__ = (
         "begins_at",
@@ -141,22 +144,22 @@ class Bracket:
 
     def __init__(self, log_gen: int, base: BatchId, segment: int, *, is_begun: bool = True) -> None:
         self.log_gen = log_gen
-        """Of its batches; one more once it is in force."""
+        """The `log_gen` of its batches. The installed log gets this number plus one."""
         self.stretch = Stretch(base)
         self.is_begun = is_begun
         """Whether INST_BEGIN was read."""
         self.segment = segment
-        """Where it lies; 0 where that is not known."""
+        """The segment in which the bracket starts, or 0 if that is unknown."""
         self.view = 0
-        """The view whose log it is; 0 until INST_COMMIT says so."""
+        """The view whose log this is, or 0 until INST_COMMIT names it."""
         self.start = BatchId()
         self.starts: list[LogBase] = []
         self.begins_at: LogBase | None = None
-        """Where the log would begin if this were all of it."""
+        """The base that the log gets if this bracket replaces all of it."""
 
 
 class LogContent:
-    """The log in force and the bracket that may replace it."""
+    """The current log, and the open bracket that may replace its end."""
 
     __slots__ = ("bracket", "log", "log_gen", "start", "starts", "view")
 
@@ -164,17 +167,17 @@ class LogContent:
         self.log = Stretch(BatchId(base.op, base.hash))
         self.log_gen = base.log_gen
         self.view = 0
-        """The view of the bracket in force; 0 if there is none, or its end was not read."""
+        """The view of the last installed bracket. 0 if there is none, or its end was not read."""
         self.start = BatchId()
         self.starts: list[LogBase] = []
-        """Later segments with which the log in force may begin, in order."""
+        """The later segments at which the current log could start after a trim, in order."""
         self.bracket: Bracket | None = None
 
     def enter(self, base: LogBase) -> None:
-        """A segment begins with a frame of the log that `base` names.
+        """Record `base`, the beginning of a segment, as a possible start of the log that it names.
 
-        Reading from there on gives the same log as reading all of it, unless a bracket replaces
-        what lies before (I-7).
+        Reading from there gives the same log as reading from the real start, unless a bracket later
+        replaces batches before it (I-7).
         """
         bracket = self.bracket
         if base.log_gen == self.log_gen:
@@ -183,9 +186,9 @@ class LogContent:
             bracket.starts.append(base)
 
     def let_go(self, op: int, segment_max: int) -> LogBase | None:
-        """Begin at the last segment that nothing up to `op` lies behind; None if it is the same.
+        """Trim the log to the last possible start at or below `op` and `segment_max`.
 
-        Not later than at `segment_max`.
+        Return the new base, or None if the log cannot be trimmed.
         """
         found = [base for base in self.starts if base.op <= op and base.segment <= segment_max]
         if not found:
@@ -195,7 +198,7 @@ class LogContent:
         return found[-1]
 
     def begin_at_bracket(self) -> LogBase:
-        """Let the bracket be all there is: a checkpoint holds what came before (C-6)."""
+        """Make the bracket the whole log. A checkpoint covers everything before it (C-6)."""
         bracket = self.bracket
         assert bracket is not None
         assert bracket.begins_at is not None
@@ -206,8 +209,8 @@ class LogContent:
         return bracket.begins_at
 
     def adopt(self, bracket: Bracket) -> None:
-        """Let a bracket's log take the place of the old one (I-1), and bring its view (I-3)."""
-        # A seal of the old log may begin a segment behind the bracket's first one.
+        """Install a bracket: replace the end of the log (I-1) and take over its view (I-3)."""
+        # A seal of the old log may start a segment after the bracket's first segment. Drop those.
         before = [base for base in self.starts if base.segment <= bracket.segment]
         shared = [base for base in before if base.op <= bracket.stretch.base.op]
         self.starts = shared + bracket.starts

@@ -1,8 +1,10 @@
-"""Why a place does not continue the chain: torn, faulty or unknown.
+"""Classify the position at which the chain of frames stops: torn, faulty or unknown.
 
-The slow half of the scan, run once at the end of a log. It looks at the tags of the place
-itself, then searches what lies behind for a witness (S-12): a later frame that says this
-disk had been durable up to the missing batch. A witness turns any damage into loss.
+This is the slow path of the recovery scan, run once at the end of a log. It inspects the tags at
+that position, then searches the rest of the log for a witness: a later frame that says the missing
+batch was durable (S-12). With a witness, any damage counts as lost data.
+
+The case numbers refer to the table in docs/internals/log.md.
 """
 
 from __future__ import annotations
@@ -45,25 +47,25 @@ if TYPE_CHECKING:
     from fusee.log.window import Read
 
 SEARCH_BYTES = FRAME_BYTES_MAX * (1 + WRITES_IN_FLIGHT_MAX)
-"""How far a witness may lie: behind the longest frame and all that were in flight with it."""
+"""How far to search for a witness: past the longest frame and all writes in flight with it."""
 
-DISOWNED = "a later boot had written another frame before this one"
+DISOWNED = "the disk lost a write: this frame, from a later boot, follows a frame that is gone"
 
 _NEWER_FORMAT = {FrameFault.OTHER_FORMAT, FrameFault.UNKNOWN_KIND, FrameFault.UNKNOWN_FLAGS}
 NEWER_BATCH = {BatchFault.OTHER_FORMAT, BatchFault.UNKNOWN_KIND, BatchFault.UNKNOWN_FLAGS}
-"""What a build finds in a batch of a later one."""
+"""The faults that mean a batch was written by a newer release, not that it is damaged."""
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """What the tags of one place say, before any witness is heard."""
+    """The classification of one position by its own tags, before the search for a witness."""
 
     case: int
     reason: str
     identity: BatchId | None = None
     envelope: Envelope | None = None
-    """Where it is whole and continues the chain."""
+    """The frame's envelope, if it is intact and continues the chain."""
     disowns_last: bool = False
-    """A later boot wrote here, behind another frame than the last accepted one (S-18)."""
+    """Whether a later boot wrote this frame after a different predecessor (S-18)."""
 
     @property
     def has_older_unit(self) -> bool:
@@ -72,17 +74,17 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class Evidence(msgspec.Struct, frozen=True):
-    """What later frames say. `is_later_frame` holds if there is any whole envelope at all."""
+    """The result of the search for later frames. Any intact envelope sets `is_later_frame`."""
 
     witness: Place | None
     is_later_frame: bool
     seq_max: int
     next_batch: Place | None = None
-    """The very next batch, whole: then what is damaged before it is a seal."""
+    """The position of the next batch, if found. The damaged frame before it is then a seal."""
 
 
 def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]:
-    """Combine both by the table: class, number of the case, reason."""
+    """Combine a finding and the evidence into the class, case number and reason of the end."""
     if evidence.witness is not None:
         text = f"{finding.reason}; a later frame proves that the batch had been durable"
         return EndClass.FAULTY, 6, text
@@ -90,12 +92,12 @@ def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]
         return EndClass.FAULTY, 6, DISOWNED
     may_be_seal = finding.identity is None and not finding.has_older_unit
     if evidence.next_batch is not None and may_be_seal:
-        # A frame goes out when the one before it is durable: that batch, too, was perhaps
-        # acknowledged, and to end the log before it would drop it though it is there.
-        text = f"{finding.reason}; the next batch lies whole behind it"
+        # A frame is written only after the previous one is durable, so that batch may have been
+        # acknowledged. Ending the log here would drop it although it is readable.
+        text = f"{finding.reason}; the next batch follows it intact"
         return EndClass.FAULTY, 6, text
     if evidence.is_later_frame and finding.case != 7:
-        text = f"{finding.reason}; a frame written beside it is whole"
+        text = f"{finding.reason}; a frame that was in flight with it is intact"
         return (EndClass.TORN if finding.has_older_unit else EndClass.FAULTY), 10, text
     if finding.has_older_unit:
         return EndClass.TORN, finding.case, finding.reason
@@ -104,7 +106,7 @@ def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]
 
 
 def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
-    """Classify a place that `next_frame` refused, by its tags (cases 1 to 5 and 7)."""
+    """Classify a position that `next_frame` rejected, by its tags (cases 1 to 5 and 7)."""
     if offset + BLOCK_SIZE > window.size_bytes:
         return Finding(1, "the segment is full and the next one holds nothing")
     block = window.get(offset, BLOCK_SIZE)
@@ -116,7 +118,7 @@ def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
         return Finding(1, "never written")
     envelope = checked_envelope(contents[0], head, window, offset, chain) if head.is_first else None
     if envelope is not None and not chain.is_continued_by(envelope):
-        reason = "a frame of an earlier life of the file, or of a boot that crashed"
+        reason = "a stale frame from an earlier use of the file, or from a boot that crashed"
         return Finding(7, reason, disowns_last=chain.is_disowned_by(envelope, offset))
     if envelope is None:
         if _is_torn(tags, first_unit, window.file_key, expected_seq):
@@ -127,12 +129,12 @@ def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
     if _is_torn(tags, first_unit, window.file_key, expected_seq):
         return Finding(2, "torn: a unit of the frame was never written", envelope=envelope)
     if envelope.kind == FrameKind.SEAL:
-        # It carries no batch, but the chain to the one behind it is cut.
+        # A seal holds no batch, but the link to the next frame is broken.
         reason = "a damaged seal, and nothing proves that no batch followed it"
         return Finding(5, reason, envelope=envelope)
     _check_newer_batch(contents, envelope, window, offset)
     identity = BatchId(envelope.op, envelope.body_hash)
-    return Finding(4, "written whole, but its content is damaged", identity, envelope)
+    return Finding(4, "completely written, but its content is damaged", identity, envelope)
 
 
 def _expected_seq(window: Window, chain: Chain) -> int:
@@ -140,11 +142,11 @@ def _expected_seq(window: Window, chain: Chain) -> int:
 
 
 def _is_torn(tags: list[int], first_unit: int, file_key: int, expected_seq: int) -> bool:
-    """Whether one unit is provably older than what was last written over all of them.
+    """Return whether any unit is provably older than the last write to these units.
 
-    That is at least `expected_seq`, and more if another unit says so: when a boot dies while
-    it overwrites what an earlier boot left torn, both are newer than the last accepted frame,
-    and the older of the two is the proof.
+    That write has at least `expected_seq`, or a higher one if a unit's tag shows it. If a boot
+    crashes while it overwrites a frame that an earlier boot left torn, both writes are newer than
+    the last accepted frame. The older one's units then prove that the newer write is torn.
     """
     seqs: list[int] = []
     for index, tag in enumerate(tags):
@@ -163,7 +165,7 @@ def checked_envelope(
 ) -> Envelope | None:
     """Return the envelope in a first unit, or None if it is damaged.
 
-    Raises `DirectoryRefused` if a later build wrote it, or the superblock is older than it.
+    Raises `DirectoryRefused` if a newer release wrote it, or if it is newer than the superblock.
     """
     try:
         envelope = decode_envelope(content)
@@ -176,12 +178,12 @@ def checked_envelope(
         return None
     if envelope.kind in (FrameKind.INST_BEGIN, FrameKind.INST_COMMIT) and not chain.is_of_group:
         raise DirectoryRefused(
-            f"{window.file}, byte {offset}: an install bracket, and the superblock knows of no"
-            " group. The superblock is older than the log. Replace the replica."
+            f"{window.file}, byte {offset}: only a group member writes an install bracket, but the"
+            " superblock has no group. The superblock is older than the log. Replace the replica."
         )
     if tag.seq != envelope.local_seq & SEQ_MASK:
         return None
-    # The superblock names a boot, and a view, before the first frame of either is written.
+    # The superblock records a boot or a view before the first frame of either is written.
     if envelope.boot_count > chain.boot_count_max or envelope.accept_view > chain.view_max:
         raise SuperblockRefused(
             SuperblockFault.OUTDATED,
@@ -196,7 +198,7 @@ def checked_envelope(
 def _check_newer_batch(
     contents: list[bytes], envelope: Envelope, window: Window, offset: int
 ) -> None:
-    """A batch of a later format is not damage, and must not end the log."""
+    """Raise `DirectoryRefused` for a batch of a newer format, which must not pass for damage."""
     if envelope.kind != FrameKind.BATCH:
         return
     try:
@@ -214,7 +216,7 @@ def find_evidence(
 ) -> Evidence:
     """Search forward from `offset` of the first segment for later frames of this log.
 
-    `own` is the place of the frame in question, which is no witness of itself.
+    `own` is the position of the frame being classified, which cannot be its own witness.
     """
     witness: Place | None = None
     next_batch: Place | None = None
@@ -229,7 +231,7 @@ def find_evidence(
             witness = place
             break
         is_batch = envelope.kind == FrameKind.BATCH
-        # An older boot's frame is what an end in doubt has left behind.
+        # A frame of an older boot is a leftover from an uncertain end that was abandoned.
         if is_batch and envelope.op == chain.op + 1 and envelope.boot_count >= chain.boot_count:
             next_batch = next_batch or place
     return Evidence(witness, is_later_frame, seq_max, next_batch)
@@ -242,7 +244,7 @@ def later_envelopes(
     chain: Chain,
     search_bytes: int = SEARCH_BYTES,
 ) -> Iterator[tuple[Place, Envelope]]:
-    """Yield whole envelopes behind a place that are newer than what was last accepted."""
+    """Yield the intact envelopes from `offset` on that are newer than the last accepted frame."""
     left_bytes = search_bytes
     for header in segments:
         window = Window(read, header)

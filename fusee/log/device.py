@@ -1,9 +1,10 @@
-"""What the log needs from a disk. The real one is `fusee.io.file_device`; tests bring hostile ones.
+"""The interface between the log and a disk. `fusee.io.file_device` is the real implementation.
 
-A device is one directory of files. Every call blocks; who calls from which thread is the
-business of `fusee.io.submitter`. A call that raises leaves the device unusable for writing:
-after a failed flush nobody knows what the disk holds, so nothing is ever retried. The exceptions
-are `NotBegun` and `NoSpace`.
+A device is one directory of files, and tests supply devices that inject faults. Every call blocks.
+`fusee.io.submitter` decides which thread makes it.
+
+After a call raises, the device must not be written again: the content of the disk is unknown after
+a failed flush, so writes are never retried. The only exceptions are `NotBegun` and `NoSpace`.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ if TYPE_CHECKING:
 
 
 class NotBegun(OSError):
-    """Nothing was written: the system had no descriptor to begin with. It may be tried again."""
+    """No file descriptor was available, so nothing was written. The call may be retried."""
 
 
 class NoSpace(OSError):
-    """A new file did not find its space, and is gone again. What is there is as it was."""
+    """There was no space for a new file. It has been removed, and existing files are unchanged."""
 
 
 class Device(Protocol):
@@ -45,17 +46,17 @@ class Device(Protocol):
         ...
 
     def read(self, file: str, offset: int, size: int) -> bytes:
-        """Read from the disk, not from a cache that a failed flush may have left ahead of it.
+        """Read from the disk, bypassing a cache that may hold data from a failed flush.
 
         Returns fewer bytes only at the end of the file. Offset and size are multiples of 4 KiB.
-        Raises OSError for an unreadable place.
+        Raises OSError if the range is unreadable.
         """
         ...
 
     def size(self, file: str) -> int:
-        """Return the file's size in bytes, -1 when there is none.
+        """Return the file's size in bytes, or -1 if it does not exist.
 
-        Nor is there one that is being written, if it was removed meanwhile.
+        A file that was removed does not exist, even if it is still open for writing.
         """
         ...
 
@@ -64,10 +65,11 @@ class Device(Protocol):
         ...
 
     def create(self, file: str, chunks: Iterable[bytes | memoryview]) -> None:
-        """Make a whole file appear: content, then name, then directory, each made durable.
+        """Create a file atomically: flush its content, then give it its name, then flush the
+        directory.
 
-        A write to it later, also under another name, needs nothing that could run short. Raises
-        `NoSpace`, also where a quota ends before the disk does.
+        Later writes to the file, even after a rename, need no resource that could run out. Raises
+        `NoSpace` if the disk or a quota is full.
         """
         ...
 
@@ -76,7 +78,7 @@ class Device(Protocol):
         ...
 
     def free_bytes(self) -> int:
-        """Return how many bytes the file system still has for us."""
+        """Return how many bytes of the file system are available to this process."""
         ...
 
     def close(self) -> None:
@@ -85,7 +87,7 @@ class Device(Protocol):
 
 
 class Submitter(Protocol):
-    """Gets frames onto the disk; the real ones write inline or on a writer thread."""
+    """Writes frames to a device, either inline or on a writer thread."""
 
     def submit(
         self,
@@ -96,6 +98,6 @@ class Submitter(Protocol):
     ) -> None:
         """Write durably, then call `on_done` on the owner's thread, with the error if any.
 
-        `data` is the device's buffer and stays untouched until then.
+        `data` is the device's buffer. The caller must not change it until then.
         """
         ...

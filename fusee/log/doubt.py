@@ -1,9 +1,9 @@
-"""How many batches may lie in the damage that a member's log ends in (S-20).
+"""Count how many batches the damage at the end of a replica's log may hide (S-20).
 
-    batch 7 | garbage | garbage | garbage | never written      ->  in doubt about 8, 9 and 10
+    batch 7 | garbage | garbage | garbage | never written      ->  ops 8, 9 and 10 are uncertain
 
-A disk loses a page or a stripe, not a frame. Each of those blocks may have been a batch that was
-acknowledged, and to deny the second one is as wrong as to deny the first.
+A disk loses whole pages or stripes, not single frames. Each damaged block may have held an
+acknowledged batch, so the replica must not deny any of them in a view change.
 """
 
 from __future__ import annotations
@@ -27,10 +27,11 @@ if TYPE_CHECKING:
 
 
 def is_given_up(envelope: Envelope, superblock: Superblock) -> bool:
-    """Whether a batch is left of a write that was cut off, and a later view began without it (I-4).
+    """Return whether a frame is left from an interrupted write that a later view dropped (I-4).
 
-    It lies behind the end, and only what lies before it says so. A view that changes nothing of a
-    log writes no bracket, but whatever its log has behind the vouch was written in that view.
+    Nothing in such a frame shows that it is past the end of the log, and a view that leaves the log
+    unchanged writes no bracket. But every batch after the vouch must have been written in the log
+    view, so an older one there is a leftover.
     """
     if envelope.kind != FrameKind.BATCH or envelope.log_gen != superblock.log_gen:
         return False
@@ -42,9 +43,9 @@ def is_given_up(envelope: Envelope, superblock: Superblock) -> bool:
 def last_op_hidden(
     read: Read, segments: Iterable[SegmentHeader], offset: int, local_seq: int, head_op: int
 ) -> int:
-    """Return the last op that the log can have had, if it is unknown from `offset` on.
+    """Return the highest op that the log can have held, if it is unreadable from `offset` on.
 
-    `offset` is of the first segment; `local_seq` and `head_op` are of what lies before it.
+    `offset` is in the first segment. `local_seq` and `head_op` describe the log before it.
     """
     last_op = head_op
     for header in segments:
@@ -63,7 +64,7 @@ def last_op_hidden(
 def count_lost(
     read: Read, segments: Iterable[SegmentHeader], offset: int, local_seq: int, until: Place
 ) -> int:
-    """Return how many frames may have begun from `offset` of the first segment to a later frame."""
+    """Return how many frames may have started between `offset` of the first segment and `until`."""
     count = 0
     for header in segments:
         if header.number <= until.segment:
@@ -76,7 +77,7 @@ def count_lost(
 def _beginnings(
     window: Window, start: int, local_seq: int, end: int | None = None
 ) -> Iterator[bytes]:
-    """Yield the first unit of each block that may begin a frame, up to one never written."""
+    """Yield the first unit of each block that may start a frame, until a never-written block."""
     expected_seq = max(local_seq + 1, window.header.first_seq)
     for offset in range(start, end or window.size_bytes, BLOCK_SIZE):
         contents, numbers = split_units(window.get(offset, BLOCK_SIZE))

@@ -1,8 +1,8 @@
-"""How a log ends: what the scan found at the first place that does not continue the chain.
+"""The result of a recovery scan: where the log ends, and whether that end is certain.
 
-The three classes are the point of the format (S-9). *Torn* needs positive proof, a unit
-with a provably older tag; a bad checksum alone is never torn. docs/internals/log.md holds
-the table that the cases number.
+The format exists to tell three classes of end apart (S-9). *Torn* needs positive proof, a unit with
+a provably older tag. A bad checksum alone is never torn. The case numbers refer to the table in
+docs/internals/log.md.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ class EndClass(StrEnum):
     TORN = "T"
     """Never completely written, hence never acknowledged: the head is certain."""
     FAULTY = "F"
-    """It was written and is damaged; its identity is known or it was acknowledged."""
+    """It was written and is damaged. Either its identity is known or it was acknowledged."""
     UNKNOWN = "U"
-    """It may have been written and acknowledged; nothing proves either."""
+    """It may or may not have been written and acknowledged."""
 
 
 class Place(msgspec.Struct, frozen=True, gc=False):
-    """A place in the log, for people and for the next write."""
+    """A position in the log, used in error messages and to locate the next write."""
 
     segment: int
     file: str
@@ -38,12 +38,12 @@ class Place(msgspec.Struct, frozen=True, gc=False):
 
 
 class LogEnd(msgspec.Struct, frozen=True):
-    """Where the log ends and why. `place` is of the first batch that is not there.
+    """Where the log ends and why. `place` is the position of the first missing batch.
 
-    The next frame goes to `write_segment` and `write_offset`, or to the start of a later
-    segment if it does not fit. `op`, `hash`, `view` and `ts_us` are the head's; `local_seq`,
-    `prev_local` and `boot_count` are of the last accepted frame, which the next one chains
-    to (I-8), wherever a torn one lies.
+    The next frame goes to `write_segment` and `write_offset`, or to the start of a later segment if
+    it does not fit. `op`, `hash`, `view` and `ts_us` describe the head. `local_seq`, `prev_local`
+    and `boot_count` describe the last accepted frame. The next frame links to that one, never to a
+    torn one (I-8).
     """
 
     op: int
@@ -62,19 +62,19 @@ class LogEnd(msgspec.Struct, frozen=True):
     case: int
     reason: str
     identity: BatchId | None = None
-    """Of the damaged batch, where its header could still be read."""
+    """The identity of the damaged batch, if its header is readable."""
     witness: Place | None = None
     doubt_op: int = 0
-    """Of a member whose end is not certain: the last batch that it can have had (S-20)."""
+    """For a group member with an uncertain end, the highest op that it can have held (S-20)."""
 
     @property
     def is_certain(self) -> bool:
-        """Whether nothing above the head was ever acknowledged here."""
+        """Whether it is proven that this disk never acknowledged a batch above the head."""
         return self.end_class is EndClass.TORN
 
     @property
     def report(self) -> str:
-        """One line for the operator; empty when the log simply ends."""
+        """A one-line description for the operator, or empty if the log ends cleanly."""
         if self.case == 1:
             return ""
         return f"{self.place}: case {self.case}, class {self.end_class}: {self.reason}"

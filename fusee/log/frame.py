@@ -1,14 +1,16 @@
-"""A frame: one batch, or one control record, as it lies on one disk.
+"""The frame: one batch or one control record, as it is stored on one disk.
 
     envelope | body | zeros up to the 4 KiB block
 
-cut into 504-byte pieces, each followed by its unit tag. Frames start on block boundaries
-and an acknowledged block is never rewritten (B-4). The envelope is local: it chains the
-frames of *this* disk (S-2) and says how far this disk was durable when the frame was
-submitted (S-1), which is the witness that later separates lost from torn.
+This content is cut into 504-byte pieces, each followed by its unit tag. Frames start on block
+boundaries, and an acknowledged block is never rewritten (B-4).
 
-Kinds INST_BEGIN and INST_COMMIT bracket a log that replaces another one; only a member of a
-group has them (`fusee.log.bracket`).
+The envelope is local to one disk. It links to the previous frame (S-2) and records how far the log
+was durable when the frame was submitted (S-1). That makes the frame a witness, which lets recovery
+tell lost data from a torn write.
+
+INST_BEGIN and INST_COMMIT frames enclose a log that replaces another. Only a group member writes
+them (`fusee.log.bracket`).
 
 Format: docs/internals/log.md.
 """
@@ -58,7 +60,7 @@ class FrameKind(IntEnum):
 
     BATCH = 1
     SEAL = 2
-    """No body: only says that everything up to `durable_op` is durable (S-7)."""
+    """A frame without a body. It records that everything up to `durable_op` is durable (S-7)."""
     INST_BEGIN = 3
     INST_COMMIT = 4
 
@@ -67,7 +69,7 @@ _KINDS = {int(kind): kind for kind in FrameKind}
 
 
 class FrameFault(StrEnum):
-    """Why bytes are not a frame's envelope."""
+    """Why bytes are not a valid frame envelope."""
 
     SHORT = "shorter than an envelope"
     NOT_A_FRAME = "no frame magic"
@@ -76,11 +78,11 @@ class FrameFault(StrEnum):
     UNKNOWN_KIND = "unknown frame kind"
     UNKNOWN_FLAGS = "unknown frame flags"
     BAD_LENGTH = "body longer than any frame may be"
-    BAD_WITNESS = "claims its own batch durable before it was written"
+    BAD_WITNESS = "envelope claims an op durable that was not written yet"
 
 
 class BadFrame(ValueError):
-    """Foreign bytes are not a frame. `fault` names why."""
+    """The bytes are not a valid log frame. `fault` gives the reason."""
 
     def __init__(self, fault: FrameFault) -> None:
         super().__init__(str(fault))
@@ -88,10 +90,11 @@ class BadFrame(ValueError):
 
 
 class Envelope(msgspec.Struct, frozen=True, gc=False):
-    """The local header of a frame, its fields in the order of the format.
+    """The local header of a frame, with its fields in their order on disk.
 
-    `op` is the batch's op, for a seal the head when it was written. `body_hash` is the
-    batch's hash, zeros without one. `prev_local` is the `hash` of the frame before.
+    `op` is the batch's op, or for a seal the head when it was written. `body_hash` is the batch's
+    hash. In a seal it is zeros, or in a group the head's hash. `prev_local` is the `hash` of the
+    previous frame.
     """
 
     kind: int
@@ -137,7 +140,7 @@ def encode_frame_into(
 ) -> bytes:
     """Fill `buffer`, to be written at `offset` of the file, and return the envelope's hash.
 
-    `buffer` has exactly `frame_bytes(len(body))` bytes; every one of them is set.
+    `buffer` must have exactly `frame_bytes(len(body))` bytes. All of them are overwritten.
     """
     unhashed = _UNHASHED.pack(
         _MAGIC,
@@ -168,7 +171,7 @@ def encode_frame_into(
 
 
 def _fill(buffer: memoryview, block: int, base: int, content: bytes) -> None:
-    """Cut a long content into tagged units, from block number `block` of the file on."""
+    """Split content of several blocks into tagged units, starting at block `block` of the file."""
     last = len(buffer) // BLOCK_SIZE - 1
     assert last == (len(content) - 1) // BLOCK_CONTENT
     for i in range(last + 1):
@@ -186,7 +189,7 @@ def _fill(buffer: memoryview, block: int, base: int, content: bytes) -> None:
 def _fill_block(
     buffer: memoryview, place: int, content: bytes, start: int, tag: int, first: int, last: int
 ) -> None:
-    """Cut eight units from `start` of the content; the packer adds zeros to short pieces."""
+    """Fill one block with eight tagged units from `start` of the content, padded with zeros."""
     _pack_block(
         buffer,
         place,

@@ -1,8 +1,8 @@
-"""Where in the log an op lies: a sparse index in memory, and reading from it.
+"""A sparse in-memory index from ops to positions in the log, and reads that use it.
 
-One mark every 64 KiB of log, made while writing or scanning. A mark holds the whole state of
-the chain, because a reader must follow the chain as strictly as recovery does: behind the
-last frame of a segment there may lie a whole frame of a boot that crashed.
+The writer and the scan add one entry (`Mark`) per 64 KiB of log. An entry holds the whole chain
+state, because a reader must follow the chain as strictly as recovery does: an intact frame of a
+crashed boot may follow the last valid frame of a segment.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ class SegmentStart(msgspec.Struct, frozen=True):
 
 
 class Mark(msgspec.Struct, frozen=True, gc=False):
-    """The state of the log just before a frame."""
+    """An index entry: the state of the log just before a frame."""
 
     base: LogBase
     boot_count: int
 
 
 class LogIndex:
-    """Marks in order of op."""
+    """The index entries of a log, in order of op."""
 
     def __init__(self) -> None:
         self._ops: list[int] = []
@@ -55,11 +55,11 @@ class LogIndex:
         self.due_offset = 0
 
     def is_due(self, segment: int, offset: int) -> bool:
-        """Whether a frame at this place deserves a mark."""
+        """Return whether a frame at this position should get an index entry."""
         return offset >= self.due_offset or segment != self._segment
 
     def add(self, mark: Mark) -> None:
-        """Take a mark, at or behind the last one."""
+        """Add an entry, which must not precede the last one."""
         assert not self._ops or mark.base.op >= self._ops[-1]
         self._ops.append(mark.base.op)
         self._marks.append(mark)
@@ -67,12 +67,12 @@ class LogIndex:
         self.due_offset = mark.base.offset + MARK_DISTANCE_BYTES
 
     def find(self, op: int) -> Mark | None:
-        """Return the last mark before batch `op`, None if the log begins behind it."""
+        """Return the last entry before batch `op`, or None if the log starts after that batch."""
         place = bisect_right(self._ops, op - 1)
         return self._marks[place - 1] if place else None
 
     def drop_before(self, segment: int) -> None:
-        """Forget the marks of segments that are gone."""
+        """Drop the entries of the trimmed segments before `segment`."""
         keep = 0
         while keep < len(self._marks) and self._marks[keep].base.segment < segment:
             keep += 1
@@ -89,10 +89,10 @@ def read_batches(
     to_op: int,
     bytes_max: int,
 ) -> list[Batch]:
-    """Return batches `from_op` to `to_op`, at most `bytes_max` of them but never none.
+    """Read batches `from_op` to `to_op`, up to `bytes_max` in total but at least one.
 
-    All of them are durable. One that is not there is looked for again, so that an error of the
-    disk (OSError) is not taken for loss (`AcknowledgedDataLost`).
+    All of them must be durable. A batch that is not found is read again, to tell a read error
+    (OSError) from lost data (`AcknowledgedDataLost`).
     """
     assert mark.base.op < from_op <= to_op
     piece = min(READ_BYTES, max(_READ_BYTES_MIN, bytes_max // BLOCK_SIZE * BLOCK_SIZE))
@@ -120,7 +120,7 @@ def read_batches(
 
 
 class _Look:
-    """Reads for one look at one place, remembering what came."""
+    """A read function that records the data and the error of one read attempt."""
 
     def __init__(self, read: Read) -> None:
         self._read = read
@@ -131,7 +131,7 @@ class _Look:
         try:
             piece = self._read(file, offset, size)
         except FileNotFoundError:
-            raise  # The file is gone, which is no error of the disk.
+            raise  # A missing file is not a read error of the disk.
         except OSError as error:
             if size == BLOCK_SIZE:
                 self.error = error
@@ -141,18 +141,18 @@ class _Look:
 
 
 def _look_again(read: Read, walk: Walk) -> Frame:
-    """Return the frame that the walk did not find, if it is found now.
+    """Retry the read of a frame that the walk did not find, up to twice.
 
-    Raises `AcknowledgedDataLost` if it is not there, and OSError while that is not certain: the
-    disk reported an error, or bytes change from one look to the next.
+    Raises `AcknowledgedDataLost` if the frame is certainly gone. Raises OSError if the disk reports
+    an error or returns different bytes each time.
     """
     file = walk.window.file
     place = f"{file}, byte {walk.offset}, op {walk.chain.op + 1}"
-    advice = "That proves no loss: see to the disk and its connection, and read again."
+    advice = "The data may still be intact. Check the disk and its connection, then try again."
     seen: list[list[bytes]] = []
     for _ in range(2):
         look = _Look(read)
-        # In pieces of a block, so that nothing is read but what the frame needs.
+        # Read block by block, so that only the frame's own blocks can cause an error.
         windows = [Window(look.read, window.header, BLOCK_SIZE) for window in walk.windows]
         again = Walk(walk.chain, windows, walk.offset, walk.index)
         frame = again.peek()

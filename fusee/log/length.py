@@ -1,4 +1,4 @@
-"""How much of a group's log stays that its run stores have already (C-15, C-16)."""
+"""Decide how much log a replica keeps although the run stores already hold it (C-15, C-16)."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ if TYPE_CHECKING:
     from fusee.log.segment import SegmentHeader
 
 AWAITED_FACTOR: Final = 16
-"""So much more stays while another replica is late: 4 GiB."""
+"""While a peer is catching up, this many times more log is kept: 4 GiB."""
 GO_AT_ONCE_MAX: Final = 8
-"""So many segments go at a time: each waits for the disk, and heartbeats wait for that."""
+"""The most segments to release in one trim. Each waits for the disk, which delays heartbeats."""
 
 
 def first_kept(
     headers: Mapping[int, SegmentHeader], kept_bytes: int, free_bytes: int, *, is_awaited: bool
 ) -> int:
-    """Return the segment with which the newest part of the log begins that stays.
+    """Return the number of the oldest segment to keep.
 
-    `kept_bytes` is twice what lies between two marks that are due to the log's size.
+    `kept_bytes` is twice the amount of log after which a checkpoint mark is due.
     """
     left_bytes = kept_bytes // 2
     if is_awaited:
-        # What is written until the next mark must find room, here and in the run store.
+        # Leave room for what the log and the run store will write until the next mark.
         length_bytes = sum(header.size_bytes for header in headers.values())
         room_bytes = length_bytes + free_bytes - STORAGE_RESERVE_BYTES - 2 * kept_bytes
         left_bytes = max(left_bytes, min(AWAITED_FACTOR * left_bytes, room_bytes))

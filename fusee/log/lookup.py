@@ -1,4 +1,4 @@
-"""Reading single batches of a member's log from where they lie, also only to see that they do."""
+"""Read single batches of a replica's log by op, and scrub the log for damage."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 _PIECE_BYTES: Final = 128 * KIB
 _ONE_BY_ONE: Final = 64
-"""So many damaged batches in a row are tried one by one."""
+"""How many consecutive damaged batches are probed one by one before the step size grows."""
 
 
 class Lookup:
-    """Reads for one question; what is written later it may not see."""
+    """A short-lived reader for one request. It caches blocks, so it may not see later writes."""
 
     def __init__(self, read: Read, headers: Mapping[int, SegmentHeader], log: Stretch) -> None:
         self._read = read
@@ -34,7 +34,7 @@ class Lookup:
         self._window: Window | None = None
 
     def batch_now(self, op: int) -> Batch | None:
-        """Return a batch; None, too, where its file cannot be opened for the moment."""
+        """Like `batch`, but also return None if the file cannot be opened at the moment."""
         try:
             return self.batch(op)
         except OSError:
@@ -60,12 +60,13 @@ class Lookup:
 def look_through(
     look: Callable[[], Lookup], log: Stretch, from_op: int
 ) -> tuple[int, BatchId | None]:
-    """Read a piece of a log from an op on, and see that it can be read (H-5).
+    """Scrub the next 128 KiB of the log from `from_op`: check that its batches are readable (H-5).
 
-    A piece is 128 KiB of the disk. A small batch takes a whole block, and counts as one.
+    A small batch counts as the whole block that it occupies.
 
-    Return where to go on, 0 behind the end. With a batch that cannot be read it is the same place,
-    and the batch is noted as damaged. Where no file can be opened now that is no damage.
+    Return the op to continue at, or 0 at the end of the log, and a damaged batch if one was found.
+    That batch is marked as damaged, and the op returned is the first unreadable one. A file that
+    cannot be opened at the moment does not count as damage.
     """
     try:
         return _look_through(look, log, from_op)
@@ -78,7 +79,7 @@ def _look_through(
 ) -> tuple[int, BatchId | None]:
     lookup, left_bytes = look(), _PIECE_BYTES
     for op in range(from_op, log.head.op + 1):
-        batch = lookup.batch(op) or look().batch(op)  # It may have been misread once.
+        batch = lookup.batch(op) or look().batch(op)  # Retry once: a read can fail transiently.
         if batch is None:
             return op, _name(lookup, log, op)
         left_bytes -= frame_bytes(len(batch.data))
@@ -88,9 +89,10 @@ def _look_through(
 
 
 def _name(lookup: Lookup, log: Stretch, op: int) -> BatchId | None:
-    """Return the last of the damaged batches from an op on: the one behind it says which it was.
+    """Mark and return the last damaged batch of the run at `op`. Its successor supplies its hash.
 
-    In a long row, as a flash block leaves that has died, it is the last of some of them.
+    In a long run, such as a failed flash block leaves, the search skips ahead and may return the
+    last batch of a later run.
     """
     damaged_op, whole_op, step = op, log.head.op + 1, 1
     while whole_op - damaged_op > 1:
@@ -105,7 +107,7 @@ def _name(lookup: Lookup, log: Stretch, op: int) -> BatchId | None:
     if damaged_op != lost.op:
         following = lookup.batch(whole_op)
         if following is None:
-            return None  # It was there a moment ago: look again.
+            return None  # It was readable a moment ago. The next pass retries.
         lost = BatchId(damaged_op, following.prev)
     log.lose(lost)
     return lost

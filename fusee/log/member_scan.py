@@ -1,11 +1,9 @@
-"""Reading back the log of a member of a group.
+"""Recover the log of a replica in a group. The scan only reads.
 
-Alone, damage ends a log or refuses it. A member has others to ask: batches that cannot be
-read keep their places, and the scan goes on behind them (S-14). The log ends where nothing
-newer lies behind: with certainty if a unit there was never written, in doubt otherwise.
-Where the frames do not add up to a log, `fusee.log.salvage` takes over.
-
-Nothing is written here.
+In a standalone log, damage ends the log or prevents opening. A replica can fetch batches from its
+peers, so an unreadable batch keeps its op and the scan continues after it (S-14). The log ends
+where no newer frame follows. That end is certain if a unit there was never written, and uncertain
+otherwise. If the frames do not form a consistent log, `fusee.log.salvage` takes over.
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ if TYPE_CHECKING:
 
 
 class MemberBarred(DirectoryRefused):
-    """This disk must not speak for its member any more: the replica is to be replaced (L-1)."""
+    """This directory can no longer act as its member. The replica must be replaced (L-1)."""
 
 
 class NeedsRebuild(MemberBarred):
@@ -56,16 +54,16 @@ class NeedsRebuild(MemberBarred):
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)
         self.reason = reason
-        """The place and the kind of the damage, without advice."""
+        """The position and the kind of the damage, without advice."""
 
 
 class MemberScan:
-    """One pass over the log of a member. `run` does it all."""
+    """One recovery pass over a replica's log. Call `run`, then read the results."""
 
     def __init__(self, read: Read, files: Iterable[str], superblock: Superblock) -> None:
         self._read = read
         self.superblock = superblock
-        """With the log view and vouch of the log in force, once `run` has returned (I-3)."""
+        """After `run`, the superblock with the log view and vouch of the current log (I-3)."""
         try:
             self.headers = load_headers(read, files, superblock)
         except AcknowledgedDataLost as lost:
@@ -81,18 +79,20 @@ class MemberScan:
         self._known_to = self._index, self._offset, self._chain.local_seq
         """Segment, offset and local_seq up to which no batch of the log can be missing."""
         self._gap_seq = self._gap_op = 0
-        """local_seq of a batch behind damage, and how far the log went at most if it is a copy."""
+        """The local_seq of a batch found after damage, and the highest op that the log can have
+        reached if that batch is a repair copy.
+        """
         self.is_sealed = True
-        """Whether the last frame is a witness of all before it."""
+        """Whether the last frame is a seal, and so a witness of all earlier frames."""
 
     @property
     def content(self) -> LogContent:
-        """The log in force."""
+        """The current log, with its open bracket if there is one."""
         return self._assembly.content
 
     @property
     def commit_op(self) -> int:
-        """Up to here the batches themselves say that they are decided. Never in a gap (H-9)."""
+        """The commit position that the log itself proves. It is never inside a gap (H-9)."""
         log = self.content.log
         op = max(log.base.op, self.superblock.checkpoint.op, min(log.commit_op, log.head.op))
         while log.damaged.get(op) == b"":
@@ -101,7 +101,7 @@ class MemberScan:
 
     @property
     def candidates(self) -> dict[BatchId, Batch]:
-        """Whole batches outside of the log that may be among its damaged ones (H-11)."""
+        """Intact batches outside the log that may be copies of its damaged ones (H-11)."""
         damaged, found = self.content.log.damaged, self._assembly.candidates
         return {one: batch for one, batch in found.items() if one.op in damaged}
 
@@ -116,7 +116,7 @@ class MemberScan:
         return self.headers[self._index + 1] if self._index + 1 < len(self.headers) else None
 
     def run(self) -> LogEnd:
-        """Read to the end. Raises `MemberBarred`, or `DirectoryRefused` for a later build's log."""
+        """Scan to the end. Raises `MemberBarred`, or `DirectoryRefused` for a newer format."""
         try:
             while (end := self._step()) is None:
                 pass
@@ -141,7 +141,7 @@ class MemberScan:
         return MemberBarred(f"{place}: {reason}. Nothing was changed. Replace the replica.")
 
     def _step(self) -> LogEnd | None:
-        """Take the next frame, whole or damaged, or return the end if there is none."""
+        """Process the next frame, intact or damaged. Return the end of the log if there is none."""
         chain = self._chain
         for index, offset in ((self._index, self._offset), (self._index + 1, DATA_START)):
             found = frame_at(self._windows[index], offset) if index < len(self._windows) else None
@@ -169,22 +169,22 @@ class MemberScan:
         return None
 
     def _take(self, envelope: Envelope, body: bytes | None, size_bytes: int) -> None:
-        """Take the next frame; `body` is None where it is damaged."""
+        """Add the next frame to the log. `body` is None if it is damaged."""
         superblock = self.superblock
         view_max = superblock.view
         if envelope.kind <= FrameKind.SEAL and envelope.log_gen % 2 == 0:
             view_max = max(superblock.log_view, self.content.view)
         if envelope.accept_view > view_max:
             raise self._refusal(
-                f"case 8: written in view {envelope.accept_view}, and the superblock knows only"
-                f" view {view_max}. It is older than the log"
+                f"case 8: written in view {envelope.accept_view}, but the superblock knows only"
+                f" view {view_max}. The superblock is older than the log"
             )
         if is_given_up(envelope, superblock):
-            raise Unclear(f"op {envelope.op} is of an older view than the log has there")
+            raise Unclear(f"op {envelope.op} was written in an older view than the log view")
         unit = bytes(self._windows[self._index].get(self._offset, BLOCK_SIZE)[:UNIT_CONTENT])
         place = FramePlace(self.current.number, self._offset, size_bytes)
         self._assembly.take(envelope, unit, body, place)
-        # A copy does not say how far the log went before it, and the frame that did may be missing.
+        # A repair copy does not show where the head was, and the frame that did may be missing.
         is_clear = not self._assembly.may_miss_batch
         if self._offset == DATA_START and self._index and is_clear:
             after = self._chain.local_seq, self._chain.prev_local
@@ -201,7 +201,7 @@ class MemberScan:
         self.is_sealed = envelope.kind == FrameKind.SEAL
 
     def _go_to(self, index: int, offset: int) -> None:
-        """Go on elsewhere; what was read of a segment that is left is let go of."""
+        """Move to another position, and free the buffers of the segments that are left."""
         for left in range(self._index, index):
             self._windows[left] = Window(self._read, self.headers[left])
         self._index, self._offset = index, offset
@@ -209,23 +209,23 @@ class MemberScan:
     # ------------------------------------------------------------ damage
 
     def _find_cause(self) -> tuple[Finding, int, int]:
-        """Classify the place where no frame goes on, or the start of the next segment."""
+        """Classify the position where the chain stops, or else the start of the next segment."""
         windows, index, offset = self._windows, self._index, self._offset
         finding = find_cause(windows[index], offset, self._chain)
         if finding.disowns_last:
             raise Unclear(DISOWNED)
         if finding.has_older_unit and index + 1 < len(windows):
-            # The frame may not have fitted here; then it is the next segment's first.
+            # The missing frame may not have fitted here. It would then start the next segment.
             first = find_cause(windows[index + 1], DATA_START, self._chain)
             if not first.has_older_unit or (finding.case == 1 and first.case in (2, 3)):
                 return first, index + 1, DATA_START
         return finding, index, offset
 
     def _find_later(self, index: int, offset: int, *, proves: bool) -> Later | None:
-        """Return the next whole frame behind a place.
+        """Return the next intact frame after a position.
 
-        With `proves` only if one behind it was submitted when what belongs here was durable;
-        otherwise a unit that was never written says that this is the end (S-9).
+        With `proves`, return it only if some later frame proves that the missing one was durable.
+        Without such a witness, a never-written unit marks the end of the log (S-9).
         """
         first: Later | None = None
         first_op = 0
@@ -241,30 +241,30 @@ class MemberScan:
         return None
 
     def _expected_op(self, envelope: Envelope) -> int:
-        """Return the op that is missing where a frame of a bracket is the next whole one."""
+        """Return the op that a witness must cover, given the first frame after the damage."""
         bracket_op = self._bracket_head_op(envelope)
         if bracket_op is not None:
             return bracket_op + 1
         return envelope.op + (envelope.kind != FrameKind.BATCH)
 
     def _bracket_head_op(self, envelope: Envelope) -> int | None:
-        """Return the head of the open bracket, if this frame is of it or of its log."""
+        """Return the open bracket's head op, if the frame belongs to that bracket or to its log."""
         bracket = self.content.bracket
         if bracket is not None and bracket.log_gen == (envelope.log_gen - 1 | 1):
             return bracket.stretch.head.op
         return None
 
     def _jump(self, place: Place, envelope: Envelope) -> None:
-        """Go on at a later frame, whoever came before it."""
+        """Continue the scan at a later frame, without checking its link to the previous one."""
         chain = self._chain
         if envelope.kind == FrameKind.BATCH and envelope.log_gen % 2 == 0:
             head_op = self._bracket_head_op(envelope) or self.content.log.head.op
             settled_op = max(head_op, self.superblock.checkpoint.op)
             is_older = envelope.accept_view < self.superblock.log_view
             if is_older and not begins_write(envelope) and envelope.op > settled_op + 2:
-                # It may be left of a write that was cut off, and a later view began without it.
-                raise Unclear(f"nothing shows that op {envelope.op} is of this log")
-            # It may be a copy of the first that is lost, and only the next frame says so (S-15).
+                # It may be left from an interrupted write that a later view dropped.
+                raise Unclear(f"cannot prove that op {envelope.op} belongs to this log")
+            # It may be a repair copy of the first lost batch. Only the next frame can tell (S-15).
             segments = self.headers[self._index :]
             lost = count_lost(self._read, segments, self._offset, chain.local_seq, place)
             self._gap_seq = envelope.local_seq
@@ -283,13 +283,13 @@ class MemberScan:
         content.log.name(checkpoint.at)
         content.log.cover(checkpoint.op)
         if not finding.has_older_unit and self._has_distant_frame(index, offset):
-            raise Unclear("frames lie behind more damage than a scan searches through")
+            raise Unclear("frames follow a damaged region that is too long for the scan to cross")
         found = self.headers[index]
         is_certain = finding.has_older_unit and not self._assembly.may_miss_batch
         is_certain = is_certain and self._gap_op <= content.log.head.op
         doubt_op = 0 if is_certain else max(self._gap_op, self._last_op_hidden())
         if not finding.has_older_unit:
-            self._go_to(index, offset)  # What is in doubt is written over first.
+            self._go_to(index, offset)  # The next write overwrites the uncertain frame.
         if content.log.head.op < checkpoint.op and not is_certain:
             self._begin_behind(checkpoint.at)
         head = content.log.head
@@ -315,7 +315,7 @@ class MemberScan:
         return end
 
     def _has_distant_frame(self, index: int, offset: int) -> bool:
-        """Return whether any frame of the log lies behind a place, however far (S-12)."""
+        """Return whether any frame of the log follows a position, at any distance (S-12)."""
         segments = self.headers[index:]
         all_bytes = sum(header.size_bytes for header in segments)
         found = later_envelopes(self._read, segments, offset + BLOCK_SIZE, self._chain, all_bytes)
@@ -327,7 +327,10 @@ class MemberScan:
         return last_op_hidden(self._read, self.headers[index:], offset, local_seq, head_op)
 
     def _begin_behind(self, checkpoint: BatchId) -> None:
-        """Let the log begin where it ends: what cannot be read is in the checkpoint."""
+        """Restart the log, empty, at the current position.
+
+        The checkpoint covers the unreadable part.
+        """
         chain, content = self._chain, self.content
         base = LogBase(
             self.current.number,
@@ -342,11 +345,11 @@ class MemberScan:
         self.superblock = msgspec.structs.replace(self.superblock, base=base)
 
     def _take_promises(self) -> None:
-        """Let log, log view and vouch be one pair (I-3)."""
+        """Make the superblock's log view and vouch match the log that the scan found (I-3)."""
         content, superblock = self.content, self.superblock
         bracket = self._assembly.last_begun
         if bracket is not None and bracket.log_gen + 1 == superblock.log_gen:
-            # Its end is damaged, but the superblock was told that it was durable.
+            # Its last frame is damaged, but the superblock records that it was durable.
             self._assembly.settle(superblock.log_gen, bracket.stretch.head)
         if content.log_gen == superblock.log_gen:
             return
@@ -361,7 +364,7 @@ class MemberScan:
         )
 
     def _check_vouch(self, end: LogEnd) -> None:
-        """I-4, C-12: the log reaches what it was vouched to begin with, and its checkpoint."""
+        """Raise `Unclear` unless the log reaches its vouch and its checkpoint (I-4, C-12)."""
         superblock = self.superblock
         vouch, unknown = superblock.vouch, superblock.unknown
         doubt_op = 0 if unknown is None else unknown.last_op
@@ -369,4 +372,4 @@ class MemberScan:
             doubt_op = max(doubt_op, end.op + 1)
         durable_op = max(vouch.op, superblock.checkpoint.op)
         if durable_op > max(end.op, doubt_op):
-            raise Unclear(f"it ends at op {end.op}, and op {durable_op} was durable")
+            raise Unclear(f"the log ends at op {end.op}, but op {durable_op} was durable")

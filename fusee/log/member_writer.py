@@ -1,4 +1,4 @@
-"""The writing end of a member's log: frames of several kinds, several of them in one write."""
+"""Lay out and encode the frames of a replica's log. One write can hold several frames."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class NewFrame(msgspec.Struct, frozen=True, gc=False):
-    """A frame that has no place yet."""
+    """A frame that has no position on disk yet."""
 
     kind: int
     op: int
@@ -34,13 +34,13 @@ class NewFrame(msgspec.Struct, frozen=True, gc=False):
 
 
 def batch_frame(batch: Batch, log_gen: int, view: int) -> NewFrame:
-    """Return the frame of a batch in the log of this number."""
+    """Return the frame for a batch of the log `log_gen`."""
     size_bytes = frame_bytes(len(batch.data))
     return NewFrame(FrameKind.BATCH, batch.op, log_gen, view, batch.hash, batch.data, size_bytes)
 
 
 def seal_frame(head: BatchId, log_gen: int, view: int) -> NewFrame:
-    """Return a witness of everything up to `head`, which it names (S-14)."""
+    """Return a seal that names `head` and witnesses everything up to it (S-14)."""
     return NewFrame(FrameKind.SEAL, head.op, log_gen, view, head.hash, b"", SEAL_BYTES)
 
 
@@ -50,7 +50,7 @@ def begin_frame(note: Note, log_gen: int, view: int) -> NewFrame:
 
 
 def commit_frame(note: Note, log_gen: int, view: int) -> NewFrame:
-    """Return the last frame of a bracket; with it the bracket's log is in force."""
+    """Return the last frame of a bracket. Once it is durable, the bracket's log is current."""
     return _note_frame(FrameKind.INST_COMMIT, note, log_gen + 1, view)
 
 
@@ -60,13 +60,13 @@ def _note_frame(kind: int, note: Note, log_gen: int, view: int) -> NewFrame:
 
 
 class MemberWriter(SegmentWriter):
-    """Where frames go, and what they say of those before them."""
+    """Assigns positions to a replica's frames, and links each frame to the previous one."""
 
     is_sealed = False
-    """Whether the last frame is a witness of all before it."""
+    """Whether the last frame is a seal, and so a witness of all earlier frames."""
 
     def take(self, frames: Sequence[NewFrame], start: int) -> tuple[int, int]:
-        """Return how many frames from `start` on go out in one write, and their size in bytes.
+        """Return how many frames from `start` on fit in one write, and their size in bytes.
 
         The count is 0 if the first one does not fit into this segment.
         """
@@ -81,13 +81,14 @@ class MemberWriter(SegmentWriter):
         return count, size_bytes
 
     def encode(self, buffer: memoryview, frames: Sequence[NewFrame]) -> list[FramePlace]:
-        """Fill the buffer, to be written at `offset`, and return where each frame will lie."""
+        """Fill the buffer, to be written at `offset`, and return the position of each frame."""
         places: list[FramePlace] = []
         durable_op = _durable_op(frames)
         filled_bytes = 0
         for frame in frames:
             part = buffer[filled_bytes : filled_bytes + frame.size_bytes]
-            # A bracket may begin at a checkpoint that the log before it does not reach.
+            # A bracket may start at a checkpoint beyond the old head, so cap this at the frame's
+            # op.
             places.append(self.encode_frame(part, frame, min(durable_op, frame.op)))
             filled_bytes += frame.size_bytes
         return places

@@ -1,9 +1,9 @@
-"""Find out what is left of a member's log when its frames no longer add up to one (S-21, S-22).
+"""Salvage what is left of a replica's log when its frames are inconsistent (S-21, S-22).
 
 The ordinary scan (`fusee.log.member_scan`) replays frames in the order in which they were written.
 It fails when a segment is missing, or when damage hides which log replaced which. Salvage does not
-depend on that order. It collects every batch that is still whole, and keeps those that the
-superblock and the batches themselves prove to be in the log of the superblock's log view.
+depend on that order. It collects every intact batch, and keeps those that the superblock and the
+batches themselves prove to be in the log of the superblock's log view.
 
 Nothing is written here; `fusee.io.rebuild` writes the result as a new log.
 """
@@ -43,11 +43,11 @@ class OldSegment(msgspec.Struct, frozen=True):
 
     header: SegmentHeader
     has_header: bool
-    """If not, `header` is a stand-in of which only the number and the size are right."""
+    """If False, `header` is a placeholder in which only the number and the size are right."""
 
 
 class Survivor(msgspec.Struct, frozen=True, gc=False):
-    """A batch that is still whole, and where its frame lies."""
+    """An intact batch that salvage has found, and the position of its frame."""
 
     op: int
     hash: bytes
@@ -64,20 +64,20 @@ class Salvaged(msgspec.Struct, frozen=True):
     """What is left of a log."""
 
     head: BatchId
-    """The last batch that is known to be in the log, whole or not."""
+    """The last batch that is known to be in the log, intact or not."""
     batches: list[Survivor]
-    """The whole batches of the log, by op. The ops between them are damaged."""
+    """The intact batches of the log, in order of op. The ops between them are damaged."""
     candidates: list[Survivor]
-    """Whole batches at damaged ops. Nothing on this disk says whether they are in the log."""
+    """Intact batches at damaged ops. Nothing on this disk proves that they are in the log."""
     doubt_op: int
     """The log cannot have gone beyond this op."""
 
 
 def salvage(read: Read, segments: Sequence[OldSegment], superblock: Superblock) -> Salvaged:
-    """Read all blocks of `segments`, which are all that the log can have used.
+    """Salvage a log from every block of `segments`, which must be all that it can have used.
 
     Raises `MemberBarred` or `SuperblockRefused` if the log contradicts the superblock, and
-    `DirectoryRefused` if a later build wrote it.
+    `DirectoryRefused` if a newer release wrote it.
     """
     sweep = _Sweep(superblock)
     for segment in segments:
@@ -104,9 +104,10 @@ def _hashes_of_log(
 ) -> dict[int, bytes]:
     """Return the hash at each op of the log of `log_view`, as far as it can be proven (S-21).
 
-    A batch is in that log if an anchor or the next batch of the log names it. Besides, a view
-    orders one batch per op (J4), so a batch is in the log if it is of `log_view` itself, or if its
-    view has ordered a later batch of the log, or has declared its op decided.
+    A batch is in that log if an anchor or the next batch of the log names it. In addition, a view
+    proposes only one batch per op (J4). So a batch is also in the log if it is of `log_view`
+    itself, if its view proposed a later batch of the log, or if its view marked its op as
+    committed.
     """
     hashes: dict[int, bytes] = {}
     for anchor in anchors:
@@ -144,16 +145,16 @@ class _Sweep:
         self._superblock = superblock
         self._chain = Chain(superblock.base, superblock)
         self._previous: Envelope | None = None
-        """The last whole frame."""
+        """The last intact frame."""
         self.survivors: dict[int, dict[bytes, Survivor]] = {}
         """By op, then by hash."""
         self.sealed = BatchId()
         """The last head that a seal of the superblock's log view has named."""
         self.last_op = superblock.base.op
-        """An upper bound of the head, as of the block that was read last (S-22)."""
+        """An upper bound of the head, given the blocks read so far (S-22)."""
 
     def read_segment(self, read: Read, segment: OldSegment) -> None:
-        """Take the whole frames of a segment, and count the blocks that may have begun others."""
+        """Collect a segment's intact frames, and count the blocks that may have started others."""
         header, base = segment.header, self._superblock.base
         window = Window(read, header)
         offset = base.offset if header.number == base.segment else DATA_START
@@ -175,7 +176,7 @@ class _Sweep:
     def _take(
         self, window: Window, offset: int, unit: bytes, tag: UnitTag, segment: OldSegment
     ) -> int:
-        """Take the frame at `offset` and return its size; return 0 if it is not whole."""
+        """Collect the frame at `offset` and return its size, or return 0 if it is not intact."""
         if not tag.is_first or checked_envelope(unit, tag, window, offset, self._chain) is None:
             return 0
         found = frame_at(window, offset)
@@ -212,13 +213,13 @@ class _Sweep:
             self.survivors.setdefault(batch.op, {})[batch.hash] = survivor
 
     def _take_head(self, envelope: Envelope, previous: Envelope | None, place: str) -> None:
-        """Learn the exact head from a frame of the log in force, if the frame proves it."""
+        """Learn the exact head from a frame of the current log, if the frame proves it."""
         log_view = self._superblock.log_view
         if envelope.accept_view > log_view:
             raise MemberBarred(
-                f"{place}: case 8: written in view {envelope.accept_view}, and the superblock knows"
-                f" only view {log_view}. It is older than the log. Nothing was changed. Replace"
-                " the replica."
+                f"{place}: case 8: written in view {envelope.accept_view}, but the superblock knows"
+                f" only view {log_view}. The superblock is older than the log. Nothing was changed."
+                " Replace the replica."
             )
         if not _shows_head(envelope, previous):
             return
@@ -231,8 +232,8 @@ class _Sweep:
 def _shows_head(envelope: Envelope, previous: Envelope | None) -> bool:
     """Return whether the log ended at the frame's op when the frame was written.
 
-    A frame that does not begin a write may be left over from one that a crash cut off. A batch may
-    be a copy (S-15), unless the frame right before it was at the op before.
+    A frame that does not begin a write may be left from a write that a crash interrupted. A batch
+    may be a repair copy (S-15), unless the directly preceding frame has the preceding op.
     """
     if envelope.kind == FrameKind.INST_COMMIT:
         return True  # The superblock names its log, so the bracket was complete.
@@ -246,10 +247,10 @@ def _shows_head(envelope: Envelope, previous: Envelope | None) -> bool:
 
 
 def _read_block(window: Window, offset: int, *, has_header: bool) -> tuple[bytes, list[UnitTag]]:
-    """Return the first unit of a block and its tags; no tags if they cannot be checked.
+    """Return the first unit of a block and its tags, or no tags if they cannot be verified.
 
-    The key of a file is lost with its header. The tags of a block then check each other: the
-    window gets a key that fits one of them, and that key must fit all.
+    A file's key is lost with its header. The tags of a block then verify each other: the window
+    gets a key that fits one of them, and that key must fit all.
     """
     contents, numbers = split_units(window.get(offset, BLOCK_SIZE))
     first_unit = offset // BLOCK_SIZE * BLOCK_UNITS

@@ -1,15 +1,15 @@
-"""Reading a log back: every batch that continues the chain, then why there is no next one.
+"""Recover a standalone log: yield every batch of the chain, then classify its end.
 
     scan = LogScan(read, files, superblock)
     for batch in scan.batches():        # streams; keeps one window in memory
         ...
     scan.end                            # LogEnd: where, which class, which case
 
-Alone there is nobody to ask (S-10): if a witness proves that an acknowledged batch is gone,
-the scan raises `AcknowledgedDataLost` and nothing is opened. Damage without a witness ends
-the log and is returned as a value that the caller must report.
+A standalone engine has no peer to repair from (S-10). If a witness proves that an acknowledged
+batch is gone, the scan raises `AcknowledgedDataLost` and the log does not open. Damage without a
+witness ends the log, and the caller must report it from `scan.end`.
 
-Nothing is written here, so nothing that proves anything is erased (S-11).
+The scan only reads, so it destroys no evidence (S-11).
 """
 
 from __future__ import annotations
@@ -46,7 +46,10 @@ if TYPE_CHECKING:
 
 
 class LogScan:
-    """One pass over the log of a directory. Notes the segments and an index as it goes."""
+    """One recovery pass over a standalone log.
+
+    It also collects the segments and builds an index.
+    """
 
     def __init__(self, read: Read, files: Iterable[str], superblock: Superblock) -> None:
         if superblock.is_of_group:
@@ -80,7 +83,7 @@ class LogScan:
 
     @property
     def newest_segment(self) -> int:
-        """Number of the newest segment there is, used or not."""
+        """The number of the newest existing segment, used or not."""
         return self._headers[-1].number
 
     def batches(self) -> Iterator[Batch]:
@@ -100,11 +103,11 @@ class LogScan:
         self._end = self._close(walk)
 
     def confirm(self, read: Read) -> LogEnd:
-        """Return the end; if it is in doubt, look again before anything is written over it.
+        """Return the end of the log. If it is uncertain, read it again before it is overwritten.
 
-        A block that came from the wrong place, or was changed on its way, is no damage: what
-        lies there was perhaps acknowledged, or is the witness of what was, and reads well now.
-        `read` must not be a cache. Raises as `batches` does.
+        A misdirected read, or a block corrupted in transit, looks like damage although the disk
+        holds an acknowledged batch or its witness. `read` must not be cached. Raises as `batches`
+        does, and `DirectoryRefused` if the second read differs.
         """
         first = self.end
         if first.is_certain:
@@ -128,7 +131,7 @@ class LogScan:
         )
 
     def _read(self, file: str, offset: int, size: int) -> bytes:
-        """Read through the device, noting the single blocks that it cannot read."""
+        """Read from the device, and record each single block that fails."""
         try:
             return self._device_read(file, offset, size)
         except OSError as error:
@@ -138,13 +141,13 @@ class LogScan:
             raise
 
     def _check_vouch(self, frame: Frame, window: Window, offset: int) -> None:
-        """I-4: the log must hold the very batch that the superblock vouches for."""
+        """Refuse a batch that differs from the superblock's vouch or checkpoint at its op (I-4)."""
         assert frame.batch is not None
         for known in (self._superblock.vouch, self._superblock.checkpoint):
             if frame.batch.op == known.op and frame.batch.hash != known.hash:
                 raise DirectoryRefused(
-                    f"{window.file}, byte {offset}, op {known.op}: the log holds another batch"
-                    " than the one the superblock names. Files of two directories are mixed."
+                    f"{window.file}, byte {offset}, op {known.op}: the log holds a different"
+                    " batch than the superblock names. Files of two directories are mixed."
                 )
 
     def _close(self, walk: Walk) -> LogEnd:
@@ -152,11 +155,11 @@ class LogScan:
         found_index, found_offset = index, offset
         finding = find_cause(windows[index], offset, chain)
         if finding.has_older_unit and not finding.disowns_last and index + 1 < len(windows):
-            # The frame may not have fitted here; then it is the next segment's first.
+            # The missing frame may not have fitted here. It would then start the next segment.
             first = find_cause(windows[index + 1], DATA_START, chain)
             if not first.has_older_unit or (finding.case == 1 and first.case in (2, 3)):
                 finding, found_index, found_offset = first, index + 1, DATA_START
-        # A frame of case 7 lies whole at the place itself and may be a witness too.
+        # In case 7 the frame at this very offset is intact, and may be a witness too.
         search_from = offset if finding.case == 7 else offset + BLOCK_SIZE
         found = windows[found_index].header
         place = Place(found.number, found.file, found_offset, chain.op + 1)
@@ -197,36 +200,36 @@ class LogScan:
         return end
 
     def _check_prepared(self, end: LogEnd) -> None:
-        """A segment of a later boot than the superblock knows, though no frame of it is there.
+        """Refuse an unused segment that a later boot created than the superblock records.
 
-        Every boot numbers its frames from `SEQ_GAP` above all that was known before it.
+        Every boot numbers its frames from `SEQ_GAP` above the highest number known before it.
         """
         prepared = self.prepared
         newest_seq = max(self._superblock.seq_floor, end.local_seq, end.seq_max)
         if prepared is not None and prepared.first_seq >= newest_seq + SEQ_GAP:
             raise DirectoryRefused(
-                f"{prepared.file}: it was made in a later boot than the superblock knows. The"
+                f"{prepared.file}: the file was made in a later boot than the superblock knows. The"
                 " superblock is older than the log. Restore this directory from a backup."
             )
 
     def _sound(self, evidence: Evidence, segment: int) -> Evidence:
-        """Return the evidence without a next batch that may be something else."""
+        """Return the evidence without `next_batch` if that frame may not be the next batch."""
         batch = evidence.next_batch
-        # An end in doubt was given up: what was behind it may lie there still. And in another
-        # segment it may be the very frame in question, which did not fit where the damage is.
+        # After an uncertain end was abandoned, the frames that followed it may still be there. And
+        # a batch in another segment may be the missing frame itself, which did not fit here.
         if batch is None or (self._superblock.unknown is None and batch.segment == segment):
             return evidence
         return msgspec.structs.replace(evidence, next_batch=None)
 
     def _check_readable(self, place: Place) -> None:
-        """An error of the disk is no end of the log: what lies there may read well next time."""
+        """Refuse to end the log at a read error, because the block may be readable next time."""
         behind = [where for where in self._unreadable if where >= (place.file, place.offset)]
         if not behind:
             return
         raise DirectoryRefused(
             f"{place}: the disk reports errors when it is read here (in {min(behind)[0]}, from byte"
-            f" {min(behind)[1]} on). Whether acknowledged data lies there cannot be told. Nothing"
-            " was opened or changed. Mend the disk or its connection and open again, or restore"
+            f" {min(behind)[1]} on). The unreadable blocks may hold acknowledged data. Nothing"
+            " was opened or changed. Repair the disk or its connection and open again, or restore"
             " this directory from a backup."
         )
 
@@ -238,7 +241,7 @@ def _acknowledged_data_lost(end: LogEnd) -> AcknowledgedDataLost:
         witness = f" (witness: {end.witness})"
         positions.append(str(end.witness))
     return AcknowledgedDataLost(
-        f"{end.place}: {end.reason}{witness}. The log is whole up to op {end.op}; batches after"
+        f"{end.place}: {end.reason}{witness}. The log is intact up to op {end.op}; batches after"
         " it were acknowledged and are damaged or missing. Nothing was opened or changed."
         " Restore this directory from a backup.",
         positions,
@@ -246,7 +249,7 @@ def _acknowledged_data_lost(end: LogEnd) -> AcknowledgedDataLost:
 
 
 def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> list[SegmentHeader]:
-    """Return the headers of all segments from the log's base on, which must be gapless."""
+    """Return the headers of all segments from the log's base on. Raises if one is missing."""
     base = superblock.base.segment
     numbers = sorted(
         number for name in files if (number := segment_number(name)) is not None and number >= base
@@ -263,7 +266,7 @@ def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> li
         name = segment_name(newest + 1)
         raise AcknowledgedDataLost(
             f"{name}: the file is missing, and segments up to {superblock.segment_max} were made."
-            " What it held cannot be told. Restore this directory from a backup.",
+            " It may have held acknowledged data. Restore this directory from a backup.",
             [f"{name}, byte 0, op 0"],
         )
     return [_load_header(read, number, superblock) for number in numbers]
@@ -272,7 +275,7 @@ def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> li
 def load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader | None:
     """Return the header of a segment, or None if both copies are damaged.
 
-    Raises `DirectoryRefused` for a file of another directory or of a later build.
+    Raises `DirectoryRefused` for a file of another directory or of a newer release.
     """
     try:
         return _read_header(read, number, superblock)
@@ -300,34 +303,34 @@ def _read_header(read: Read, number: int, superblock: Superblock) -> SegmentHead
                 " with that one."
             ) from None
         raise AcknowledgedDataLost(
-            f"{name}, byte 0: {bad.fault}, in all copies of the header. What the file held"
-            " cannot be told. Restore this directory from a backup.",
+            f"{name}, byte 0: {bad.fault}, in all copies of the header. The file may hold"
+            " acknowledged data. Restore this directory from a backup.",
             [f"{name}, byte 0, op 0"],
         ) from None
     ours = (number, superblock.group_id, superblock.incarnation)
     if (header.number, header.group_id, header.incarnation) != ours:
         raise DirectoryRefused(
-            f"{name}: the file belongs to another place or directory (it says segment"
-            f" {header.number}). Put back the right file."
+            f"{name}: the file belongs to another directory or has the wrong name (its header says"
+            f" segment {header.number}). Restore the right file."
         )
     return header
 
 
 def _check_whole(read: Read, header: SegmentHeader) -> None:
-    """Refuse a file that is shorter than it was made: what its end held cannot be told.
+    """Refuse a segment file that is shorter than its header says.
 
-    Without this the end that is gone would read as zeros, and no witness is left in it.
+    Otherwise the missing part would read as zeros, with no witness to show that data was lost.
     """
     last = header.size_bytes - BLOCK_SIZE
     try:
         is_whole = len(read(header.file, last, BLOCK_SIZE)) == BLOCK_SIZE
     except OSError as error:
         check_of_disk(error)
-        return  # It is there and unreadable: the scan says what that means.
+        return  # The block exists but is unreadable. The scan classifies that.
     if not is_whole:
         raise AcknowledgedDataLost(
-            f"{header.file}: the file was cut short, it was made with {header.size_bytes} bytes."
-            " What its end held cannot be told. Nothing was opened or changed. Restore this"
-            " directory from a backup.",
+            f"{header.file}: the file was cut short; it was created with {header.size_bytes} bytes."
+            " The missing part may have held acknowledged data. Nothing was opened or changed."
+            " Restore this directory from a backup.",
             [f"{header.file}, byte {last}, op 0"],
         )

@@ -1,17 +1,17 @@
-"""Segment files: names, header, and the fill a new file is written with.
+"""Segment files: their names, their header, and the initial content of a new file.
 
-A segment is filled once, with tagged empty units, before its name appears (S-6): a first
-write into a hole costs a journal commit of the file system, and an untagged unit could not
-be told from a damaged one. After that the file is never filled again. When its batches are
-no longer needed it becomes a *spare*, and a spare becomes the next segment by a new header
-and a rename; its old frames stay and are stale by their tags.
+A segment is filled once with tagged empty units before it gets its name (S-6). A first write into a
+hole would cost a file system journal commit, and an untagged unit would look like a damaged one.
+When its batches are no longer needed, the file becomes a *spare*. A spare becomes the next segment
+through a new header and a rename, without a refill. Its old frames remain, and their tags show that
+they are stale.
 
-Two things make that proof work. `file_key`, which every tag is checked with, stays with the
-file for all its lives, so that stale tags can still be checked. `first_seq` of the header is
-above every local_seq written in an earlier life and at or below every one of this life.
+Each use of a file as a segment is a *life*. Two header fields make stale frames provable.
+`file_key`, which every tag is checked with, stays the same in all lives of the file. `first_seq` is
+above every local_seq of an earlier life, and at or below every one of this life.
 
-The header lies in two blocks, in one unit each, so that no torn or unreadable block takes
-the key with it.
+The header is stored twice, in one unit of each of the first two blocks, so that a single torn or
+unreadable block cannot destroy the key.
 
 Format: docs/internals/log.md.
 """
@@ -56,7 +56,7 @@ assert _HEADER_SIZE + HASH_SIZE <= 512, "a header must land whole or not at all"
 
 
 class SegmentFault(StrEnum):
-    """Why bytes are not the header of the segment that was asked for."""
+    """Why bytes are not a valid segment header."""
 
     SHORT = "shorter than a segment header"
     NOT_A_SEGMENT = "no segment magic"
@@ -67,7 +67,7 @@ class SegmentFault(StrEnum):
 
 
 class BadSegment(ValueError):
-    """Foreign bytes are not a segment header. `fault` names why."""
+    """The bytes are not a valid segment header. `fault` gives the reason."""
 
     def __init__(self, fault: SegmentFault) -> None:
         super().__init__(str(fault))
@@ -80,7 +80,8 @@ class SegmentSizes(msgspec.Struct, frozen=True, gc=False):
     first_bytes: int = SEGMENT_SIZE_FIRST
     next_bytes: int = SEGMENT_SIZE
     kept_bytes: int = LOG_KEPT_BYTES
-    """How much a lone log keeps though its run store has it: so long that can be built anew."""
+    """How much log a standalone engine keeps after the run store has it, to rebuild a lost store.
+    """
 
     def of(self, number: int) -> int:
         """Return the size of segment `number`."""
@@ -88,7 +89,7 @@ class SegmentSizes(msgspec.Struct, frozen=True, gc=False):
 
 
 class SegmentHeader(msgspec.Struct, frozen=True, gc=False):
-    """Who a segment file is. `life` counts how often the file became a segment, from 1."""
+    """The identity of a segment file. `life` counts its uses as a segment, from 1."""
 
     number: int
     file_key: int
@@ -110,12 +111,12 @@ def segment_name(number: int) -> str:
 
 
 def spare_name(number: int) -> str:
-    """Return the name under which the file that was segment `number` waits for its next life."""
+    """Return the name that segment `number` has as a spare, while it waits for reuse."""
     return f"{_SPARE}{number:0{_NUMBER_DIGITS}d}"
 
 
 def damaged_name(number: int) -> str:
-    """Return the name under which a file of a log that was rebuilt is kept for operators."""
+    """Return the name under which segment `number` is kept for operators after a rebuild."""
     return f"damaged-{number:0{_NUMBER_DIGITS}d}"
 
 
@@ -139,14 +140,17 @@ def spare_number(name: str) -> int | None:
 def make_header(
     *, number: int, size_bytes: int, first_seq: int, group_id: bytes, incarnation: bytes
 ) -> SegmentHeader:
-    """Return the header of a file that is made now; the key follows from where and when."""
+    """Return the header for a new file.
+
+    Its key is derived from the IDs, `number` and `first_seq`.
+    """
     seed = number.to_bytes(8, "little") + first_seq.to_bytes(8, "little")
     key = int.from_bytes(hash128(b"segment", group_id, incarnation, seed)[:8], "little")
     return SegmentHeader(number, key, size_bytes, 1, first_seq, group_id, incarnation)
 
 
 def next_life(header: SegmentHeader, *, number: int, first_seq: int) -> SegmentHeader:
-    """Return the header with which a spare becomes segment `number`. The key stays."""
+    """Return the header that turns a spare into segment `number`. The file keeps its key."""
     assert first_seq >= header.first_seq
     return msgspec.structs.replace(header, number=number, life=header.life + 1, first_seq=first_seq)
 
@@ -194,8 +198,8 @@ def decode_header(block: bytes | memoryview) -> SegmentHeader:
 def choose_header(blocks: list[bytes | None]) -> SegmentHeader:
     """Return the newest header among the copies; None stands for an unreadable block.
 
-    Raises `BadSegment` with the first copy's fault when none is good. Copies differ only in
-    a spare whose next life a crash cut short, and there either will do.
+    Raises `BadSegment` with the first copy's fault if no copy is valid. Valid copies differ only if
+    a crash interrupted the reuse of a spare, and then either one is correct.
     """
     found: list[SegmentHeader] = []
     faults: list[BadSegment] = []

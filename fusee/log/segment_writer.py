@@ -1,7 +1,7 @@
-"""Where the next frame goes, whatever it holds: places, segments, and who comes before.
+"""Track the position of the next frame, and plan the creation and reuse of segments.
 
-A new segment is wanted long before it is needed, because filling one takes tens of
-milliseconds: `plan_next` says what to do, somebody does it on any thread, `adopt` takes it.
+Filling a segment takes tens of milliseconds, so the next one is prepared well in advance.
+`plan_next` returns a plan, the driver carries it out on any thread, and `adopt` records the result.
 """
 
 from __future__ import annotations
@@ -27,14 +27,15 @@ if TYPE_CHECKING:
 
 
 SPARES_MAX: Final = 8
-"""So many segments wait to become new ones: more than are written between two marks."""
+"""The most spare files to keep. This is more segments than are written between two marks."""
 
 
 class Preparation(msgspec.Struct, frozen=True, gc=False):
-    """How the next segment comes to be.
+    """A plan for creating the next segment.
 
-    Without a `spare` the file is created and filled. A spare gets a new header block and is
-    renamed; with `is_refilled` it is too small or unreadable, so it is written anew first.
+    Without a `spare`, the driver creates and fills a file. A spare gets a new header and is
+    renamed. With `is_refilled`, the spare has the wrong size or an unreadable header, so it is
+    refilled first.
     """
 
     header: SegmentHeader
@@ -43,12 +44,12 @@ class Preparation(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def needed_bytes(self) -> int:
-        """Space that this takes from the file system."""
+        """The free space that this plan needs on the file system."""
         return self.header.size_bytes if self.is_refilled or not self.spare else 0
 
 
 class SegmentWriter:
-    """The writing end of a log's files. Decisions only."""
+    """The write position and the spare files of a log. It makes decisions and does no I/O."""
 
     def __init__(
         self,
@@ -89,7 +90,7 @@ class SegmentWriter:
         return self.offset + size_bytes <= self.size_bytes
 
     def advance(self, envelope_hash: bytes, size_bytes: int) -> int:
-        """Take the place at `offset` for a frame, and return its local_seq."""
+        """Reserve the space at `offset` for a frame, and return the frame's local_seq."""
         assert self.offset + size_bytes <= self.size_bytes
         local_seq = self.next_seq
         self.next_seq = local_seq + 1
@@ -99,10 +100,10 @@ class SegmentWriter:
 
     @property
     def leaves_doubt(self) -> bool:
-        """Whether entering the next segment would leave the place behind that was in doubt.
+        """Whether moving to the next segment would leave an uncertain frame in place.
 
-        What lies there was given up, but it may be whole on another day, and would be read in
-        front of what the log has instead. So a seal covers it first (S-13).
+        Recovery abandoned that frame, but it may become readable later, and a scan would then take
+        it instead of its replacement. So a seal must overwrite it first (S-13).
         """
         return self.offset == self._doubt_offset and self.has_room(SEAL_BYTES)
 
@@ -110,7 +111,7 @@ class SegmentWriter:
 
     @property
     def is_prepared(self) -> bool:
-        """Whether the next segment is there to be entered."""
+        """Whether the next segment is ready for use."""
         return self._prepared is not None
 
     @property
@@ -119,16 +120,17 @@ class SegmentWriter:
         return self._planned is not None
 
     def roll(self) -> None:
-        """Enter the next segment. The rest of this one keeps what it holds."""
+        """Move to the next segment. The unused rest of the current one is left as it is."""
         header = self._prepared
         assert header is not None, "next segment not prepared"
         self._prepared = None
         self._enter(header, DATA_START)
 
     def plan_next(self, *, is_needed: bool = False) -> Preparation | None:
-        """Say how to make the next segment, None if it is not due, there, or being made.
+        """Return a plan for the next segment, or None if it is not due, exists or is being made.
 
-        Due from a quarter of the current one, so that a log that stays small never pays.
+        It is due once the current segment is a quarter full, so a small log never needs a second
+        one.
         """
         if self._prepared is not None or self._planned is not None:
             return None
@@ -157,28 +159,28 @@ class SegmentWriter:
         return Preparation(fresh)
 
     def adopt(self, preparation: Preparation) -> None:
-        """Take a segment that has been made."""
+        """Record that the driver has created the planned segment."""
         assert preparation is self._planned
         self._planned = None
         self._spares.pop(preparation.spare, None)
         self._prepared = preparation.header
 
     def spare_for(self, number: int) -> str:
-        """Return what a segment is to be called that is let go of.
+        """Return the spare name for a segment that is being trimmed.
 
-        Where enough wait to become segments again it takes the place of one, whose space is free
-        then. Not of the one that another thread may be at work on.
+        With `SPARES_MAX` spares already, this is the name of an existing one, whose space the
+        rename frees. It is never the spare that another thread may be preparing.
         """
         taken = self._planned.spare if self._planned is not None else ""
         names = [name for name in self._spares if name != taken]
         return names[0] if len(names) >= SPARES_MAX else spare_name(number)
 
     def retire(self, name: str, header: SegmentHeader) -> None:
-        """Take a segment that was let go of for a spare of that name."""
+        """Record a trimmed segment as the spare `name`."""
         self._spares.pop(name, None)
         self._spares[name] = header
 
     def abandon(self, preparation: Preparation) -> None:
-        """Forget a plan that was not carried out at all."""
+        """Drop a plan that the driver did not start."""
         assert preparation is self._planned
         self._planned = None

@@ -1,9 +1,9 @@
-"""Where a member's log may begin once its older segments are gone.
+"""Find the segments at which a replica's log can start after older segments are trimmed.
 
-Reading from the start of a segment gives the same log as reading all of it, if one knows which
-batch came before and which log was in force there. The segment's first frame says both:
+Reading from the start of a segment gives the same log as a full scan, provided that the previous
+batch and the current `log_gen` are known. The segment's first frame gives both:
 
-    segment 7 | batch 812, after 811 with hash h, of log 34 | ...      -> begins behind 811
+    segment 7 | batch 812, after 811 with hash h, of log 34 | ...      -> the base is batch 811
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ def enter_segment(
     log_gen: int,
     body: bytes,
 ) -> None:
-    """Note that a segment begins with a frame, if the log may begin there.
+    """Record a segment as a possible start of the log, if its first frame allows that.
 
-    `after` is local_seq and hash of the frame before; `batch` what the frame names, and `body`
-    its content, or the beginning of that.
+    `after` is the local_seq and hash of the previous frame. `batch` is the op and hash in the first
+    frame's envelope, and `body` is that frame's body or a prefix of it.
     """
     if kind == FrameKind.INST_COMMIT:
         return
-    before = content.log.head  # The seal of a lone engine does not say its hash.
+    before = content.log.head  # A standalone engine's seal does not hold the head's hash.
     if kind == FrameKind.INST_BEGIN:
         log_gen = content.log_gen
     elif kind == FrameKind.BATCH:
@@ -44,7 +44,7 @@ def enter_segment(
         if log_gen != content.log_gen and content.bracket is not None:
             stretch = content.bracket.stretch
         before = stretch.head
-        if batch.op >= before.op:  # Else it is a copy of what was damaged (S-15).
+        if batch.op >= before.op:  # Otherwise it is a repair copy (S-15).
             try:
                 before = BatchId(batch.op - 1, decode_header(body[:HEADER_SIZE]).prev)
             except BadBatch:

@@ -1,15 +1,15 @@
-"""The superblock: what this replica has promised, and where its log begins.
+"""The superblock: a replica's identity, its saved views, and the start of its log.
 
-Four identical copies in one file. Two copies written in turn would not do: rot in the newer
-one silently brings the older back, and with it an older promise, hence a second vote. So a
-superblock is read only by a quorum of two identical copies, and a directory that has none
-is refused; the best single copy is never used.
+One file holds four identical copies. Two copies written in turn would not be enough: damage to the
+newer one would silently restore the older one, and the replica could vote twice in one view. So a
+superblock is valid only if two copies are identical. Otherwise the directory is refused, and the
+best single copy is never used.
 
     offset 0, 64 KiB, 128 KiB, 192 KiB:  header | body (msgpack) | zeros up to 4 KiB
 
-The checksum covers everything but the copy's own index, so identical copies share it. The
-header's format number is the directory's format level, so a build refuses a directory whose level
-it cannot read before it looks at anything else (K-4).
+The checksum covers everything except the copy's own index, so identical copies share it. The
+header's format number is the directory's format level, so a release refuses a level that it cannot
+read before it looks at anything else (K-4).
 
 Format and rules: docs/internals/log.md.
 """
@@ -34,16 +34,16 @@ FILE: Final = "superblock"
 COPY_COUNT: Final = 4
 COPY_DISTANCE: Final = 64 * KIB
 OPEN_QUORUM: Final = 2
-"""Identical valid copies that make a superblock."""
+"""The number of identical valid copies needed to open a directory."""
 WRITE_QUORUM: Final = 3
-"""Copies that must read back well before anybody acts on an update."""
+"""The number of copies that must read back correctly before an update counts as durable."""
 
 _MAGIC: Final = b"FUSEESB\x00"
 _HEADER: Final = Struct("<8s16sIIQ16sI4x")
 _CHECKED_FROM: Final = 8 + 16 + 4
 _BODY_BYTES_MAX: Final = BLOCK_SIZE - _HEADER.size
 
-assert OPEN_QUORUM + WRITE_QUORUM > COPY_COUNT, "an acted-on update outlives its older sibling"
+assert OPEN_QUORUM + WRITE_QUORUM > COPY_COUNT, "the open and write quorums must overlap"
 
 
 class SuperblockFault(StrEnum):
@@ -54,11 +54,11 @@ class SuperblockFault(StrEnum):
     QUORUM_LOST = "quorum_lost"
     FORKED = "forked"
     OUTDATED = "outdated"
-    """It is older than the log beside it (S-5)."""
+    """The superblock is older than the log in the same directory (S-5)."""
 
 
 class SuperblockRefused(DirectoryRefused):
-    """The superblock cannot be used. `fault` names why, the message says what to do."""
+    """The superblock cannot be used. `fault` gives the reason, and the message says what to do."""
 
     def __init__(self, fault: SuperblockFault, message: str) -> None:
         super().__init__(message)
@@ -66,13 +66,13 @@ class SuperblockRefused(DirectoryRefused):
 
 
 class Role(StrEnum):
-    """What this replica is in its group."""
+    """The role of a replica in its group."""
 
     BLANK = "blank"
     LEARNER = "learner"
     VOTER = "voter"
     BARRED = "barred"
-    """Others know better than this directory what its member has said (L-5)."""
+    """Its peers have shown that this directory was rolled back (L-5)."""
 
 
 class Member(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -86,11 +86,11 @@ class Member(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LogBase(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Where the log begins: the state just before its first frame.
+    """The start of the log: its state just before the first frame.
 
-    `op` and `hash` are those of the last batch that is no longer needed, `local_seq` and
-    `prev_local` those of the frame before; the first frame must continue all four (C-9). `log_gen`
-    is the number of the log in force there, in a group (`fusee.log.bracket`).
+    `op` and `hash` identify the last trimmed batch, and `local_seq` and `prev_local` the previous
+    frame. The first frame must continue all four (C-9). In a group, `log_gen` identifies the log
+    that is current there (`fusee.log.bracket`).
     """
 
     segment: int
@@ -110,56 +110,59 @@ class BatchId(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Checkpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A lower bound of what the run store holds. In a group it is at a mark of the log (C-1)."""
+    """A log position that the run store is known to hold. In a group it is at a mark (C-1)."""
 
     op: int = 0
     hash: bytes = NO_HASH
     content_id: bytes = NO_HASH
-    """The same on every replica that has applied the log up to `op`."""
+    """A hash of the store's content, the same on every replica that has applied up to `op`."""
     ts_us: int = 0
     """Group time at its batch."""
 
     @property
     def at(self) -> BatchId:
-        """The last batch that it holds."""
+        """The identity of the last batch that the checkpoint includes."""
         return BatchId(self.op, self.hash)
 
 
 class Unknown(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """This replica cannot say whether it once acknowledged some batches, from `op` on (S-11)."""
+    """The uncertain ops, from `op` on, which this replica may have acknowledged (S-11)."""
 
     op: int
     log_view: int
     op_max: int = 0
-    """Last such batch; 0 where `op` is the only one."""
+    """The last uncertain op, or 0 if `op` is the only one."""
 
     @property
     def last_op(self) -> int:
-        """The last batch in doubt."""
+        """The last uncertain op."""
         return max(self.op, self.op_max)
 
 
 class Origin(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Which log this one was copied from, under ids of its own."""
+    """The group that this log was copied from, when it got new IDs."""
 
     cause: str
-    """A word for the history that operators see."""
+    """The reason for the copy, as shown in the history for operators."""
     at_us: int
     group_id: bytes
 
 
 class Remembered(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What a member is known to have said: at least so much its own directory must know (L-5)."""
+    """What the peers know of a member's past.
+
+    Its own directory must be at least this recent (L-5).
+    """
 
     incarnation: bytes
     boot: int = 0
-    """The latest start of its directory that was heard of; 0 for none."""
+    """The latest known start of its directory, or 0 if none is known."""
     life: bytes = b""
-    """Drawn for that start. Two lives of one start are of two copies of a directory."""
+    """The random ID of that start. Two IDs for one start reveal two copies of a directory."""
     view: int = 0
-    """It has left all views before this one."""
+    """The latest view that it is known to have entered."""
     epoch: int = 0
-    """In which it acknowledged the log of `log_view` up to `op`."""
+    """The epoch in which it acknowledged the log of `log_view` up to `op`."""
     log_view: int = 0
     op: int = 0
 
@@ -177,7 +180,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epoch: int = 0
     members: tuple[Member, ...] = ()
     outside: tuple[Member, ...] = ()
-    """Its own row while `members` lack it; else those that the last table has dropped (M-6)."""
+    """This replica's row if `members` lacks it, otherwise the members last replaced (M-6)."""
     view: int = 0
     log_view: int = 0
     vouch: BatchId = BatchId()
@@ -186,44 +189,52 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     checkpoint: Checkpoint = Checkpoint()
     log_gen: int = 0
     seq_floor: int = 0
-    """No frame of this or a later boot has a smaller local_seq (see docs, "Provably older")."""
+    """A lower bound of local_seq in this and later boots (see "Provably older" in log.md)."""
     ts_us: int = 0
     lease_promise_ms_max: int = 0
     segment_max: int = 0
-    """Newest segment that was made; 0 was written before this field existed."""
+    """The newest segment that was created. 0 in a superblock from before this field existed."""
     epoch_start: BatchId = BatchId()
     """The batch that ended the epoch before this one."""
     epoch_view: int = 0
     """The view with which this replica entered the epoch."""
     store_op: int = 0
-    """The run store is the one that was built of the checkpoint at this op; 0 is the first one."""
+    """The op of the fetched checkpoint that the run store was built from; 0 for the first store."""
     origin: Origin | None = None
     remembered: tuple[Remembered, ...] = ()
-    """What the other members are known to have said, as of the last update."""
+    """What is known of the other members' past, as of the last update."""
     lives: tuple[bytes, ...] = ()
-    """What was drawn for the last starts of this directory, this one last (RM-2)."""
+    """The random IDs of this directory's most recent starts, ending with the current one (RM-2)."""
     resume: LogBase | None = None
-    """Where a later segment begins: the run store has everything before it, so a lone engine opens
-    from here on (RS-12). The segments from `base` on are all there."""
+    """The start of the segment from which a standalone engine reads when it opens (RS-12).
+
+    The run store holds everything before it. All segments from `base` on still exist.
+    """
     halfway: LogBase | None = None
-    """Where some segment from `base` to `resume` begins. A lone engine lets go of those before it
-    once enough lies behind it, though it has read none of them (RS-18)."""
+    """The start of a segment between `base` and `resume`.
+
+    A standalone engine trims the log to here once enough log follows, without having read the
+    trimmed segments (RS-18).
+    """
     format_level: int = INITIAL_LEVEL
     """The level that the group has committed, as of `epoch`; see `fusee.base.format_levels`."""
 
     @property
     def own(self) -> Member | None:
-        """This directory's row; None if it is alone, or an earlier build saw it replaced."""
+        """This directory's row.
+
+        None if standalone, or if it was replaced under an older release.
+        """
         rows = (*self.members, *self.outside)
         return next((row for row in rows if row.incarnation == self.incarnation), None)
 
     @property
     def is_of_group(self) -> bool:
-        """Whether the log is that of a member of a group, which may hold more than batches."""
+        """Whether this is the log of a group member, which may also hold install brackets."""
         return bool(self.members)
 
     def settled(self, resume: LogBase, checkpoint: Checkpoint) -> Superblock:
-        """Return what is saved when the run store has everything before a segment."""
+        """Return the superblock to save once the run store holds everything before `resume`."""
         halfway = self.halfway
         if halfway is None or halfway.segment <= self.base.segment:
             halfway = resume
@@ -231,15 +242,18 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Stored(msgspec.Struct, frozen=True, gc=False):
-    """A superblock as found on disk. `checksum` is the parent of the next one."""
+    """One version of the superblock on disk. Its `checksum` is the next version's `parent`."""
 
     superblock: Superblock
     sequence: int
     parent: bytes
     checksum: bytes
     body: bytes
-    """The superblock as it was written. An older build wrote fewer fields, and the checksum is of
-    those: encoded again it would be another body."""
+    """The encoded superblock as it was written.
+
+    It is kept because an older release wrote fewer fields, so encoding `superblock` again would not
+    match the checksum.
+    """
 
 
 _encode_body = msgspec.msgpack.Encoder().encode
@@ -336,7 +350,7 @@ def choose(blocks: Sequence[bytes | None]) -> Stored:
 
 
 def _check_links(chosen: Stored, good: Sequence[Stored]) -> None:
-    """Refuse copies that do not fit into one line of updates with the chosen one."""
+    """Refuse valid copies that are not in the same sequence of updates as the chosen one."""
     for copy in good:
         follows = copy.sequence == chosen.sequence + 1
         precedes = copy.sequence == chosen.sequence - 1
@@ -344,7 +358,7 @@ def _check_links(chosen: Stored, good: Sequence[Stored]) -> None:
             raise SuperblockRefused(
                 SuperblockFault.QUORUM_LOST,
                 f"superblock: one copy is of update {copy.sequence}, but the newest that two"
-                f" copies agree on is {chosen.sequence}: a later promise is lost. Restore this"
+                f" copies agree on is {chosen.sequence}: a later update is lost. Restore this"
                 " directory from a backup, or replace the replica.",
             )
         if (
@@ -382,7 +396,7 @@ def _refusal(faults: list[SuperblockFault], blocks: Sequence[bytes | None]) -> S
     return SuperblockRefused(
         SuperblockFault.QUORUM_LOST,
         f"superblock: fewer than {OPEN_QUORUM} of {COPY_COUNT} copies agree. A single copy is"
-        " never used, it may break a promise made later. Restore this directory from a backup,"
+        " never used, because it may be out of date. Restore this directory from a backup,"
         " or replace the replica.",
     )
 
@@ -401,5 +415,5 @@ def repair_order(blocks: Sequence[bytes | None], chosen: Stored) -> list[int]:
 
 
 def not_as_written(blocks: Sequence[bytes | None], written: Stored) -> list[int]:
-    """Return which copies do not read back as written; act while `WRITE_QUORUM` do."""
+    """Return the copies that did not read back as written. At least `WRITE_QUORUM` must match."""
     return [i for i, block in enumerate(blocks) if block != encode_copy(written, i)]

@@ -1,19 +1,19 @@
-"""The tag in every 512-byte unit: what tells torn, stale and damaged apart by proof.
+"""The tag in every 512-byte unit, which proves whether the unit is current, stale or damaged.
 
 A frame is written to one disk as units of 504 content bytes and an 8-byte tag:
 
     39 bits local_seq | 1 bit last unit of its frame | 24 bits check
 
-The check is a function of local_seq, the last bit, whether the unit is the first of its
-frame, the unit's number in its file, and the file's key. A unit whose check holds was
-written here, by us, for that local_seq; a unit that landed elsewhere, or rotted, fails it
-(H-8; but for 1 in 2^23). Only the writer sets tags, so content that imitates a frame header can
-never be taken for one: it lacks the first-unit mark.
+The check is computed from local_seq, the last bit, whether the unit is the first of its frame, the
+unit's number in its file, and the file's key. A valid check shows that this log wrote the unit at
+this position for that local_seq. A misdirected or corrupted unit fails it, except with a
+probability of 1 in 2^23 (H-8). Only the writer sets tags, so user data that imitates a frame header
+is never taken for one: it lacks the first-unit mark.
 
-`local_seq` only grows, over restarts and over the lives of a recycled file, so a valid tag
-below the one expected *proves* that the newer write never reached the unit. The proof is
-in docs/internals/log.md, "Provably older". It is kept in 39 bits and compared by serial
-arithmetic, sound while one log spans less than 2^38 frames (1 PiB at the least).
+`local_seq` only grows, across restarts and across reuses of a file. So a valid tag below the
+expected one *proves* that the newer write never reached the unit; see "Provably older" in
+docs/internals/log.md. A tag holds 39 bits of it, compared by serial number arithmetic, which is
+correct while one log spans fewer than 2^38 frames (at least 1 PiB).
 
 The mix of the unit number is linear over XOR, so the tags of a block are one base and eight
 constants, not eight hashes.
@@ -76,10 +76,10 @@ def fitting_key(tag: int, unit: int) -> int:
 
 
 def tag_units(units: bytearray, offset: int, base: int) -> None:
-    """Tag all units of what will lie at an offset of its file; none is a first or a last one.
+    """Tag every unit of a buffer that will be written at `offset`, without first or last marks.
 
-    All tags are worked out as one integer, 64 bits each: who fills a segment holds the GIL that
-    the engine needs.
+    All tags are computed at once in one big integer, 64 bits each, because the thread that fills a
+    segment holds the GIL that the engine needs.
     """
     first, count = offset // UNIT_SIZE, len(units) // UNIT_SIZE
     numbers = int.from_bytes(pack(f"<{count}Q", *range(first, first + count)), "little")
@@ -90,12 +90,15 @@ def tag_units(units: bytearray, offset: int, base: int) -> None:
 
 
 def is_older(seq: int, than: int) -> bool:
-    """Say whether a tag's 39-bit seq is before the local_seq `than`."""
+    """Return whether a tag's 39-bit `seq` precedes the local_seq `than`."""
     return seq != than & SEQ_MASK and (than - seq) & SEQ_MASK < _HALF
 
 
 class UnitTag:
-    """What one tag says, if its check holds for the unit and file it was read from."""
+    """A decoded tag.
+
+    `is_valid` tells whether its check fits the unit and file that it came from.
+    """
 
     __slots__ = ("is_first", "is_last", "is_valid", "seq")
 

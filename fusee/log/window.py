@@ -1,8 +1,8 @@
-"""Reading one segment forward in large pieces, past blocks that cannot be read.
+"""Read a segment sequentially in large pieces, continuing past unreadable blocks.
 
-An unreadable block is handed out as zeros, which no tag check accepts: the scan then sees
-what it must see, a damaged place, and goes on to look for what lies behind it. A file that this
-process may not open, or not now, is no damage, and the error is passed on.
+An unreadable block is returned as zeros, which fail every tag check. The scan then treats it as
+damage and searches on after it. An error that does not come from the disk, such as a missing
+permission or a lack of descriptors, is raised instead.
 """
 
 from __future__ import annotations
@@ -25,12 +25,15 @@ class Read(Protocol):
     """The one call of a device that a scan needs."""
 
     def __call__(self, file: str, offset: int, size: int) -> bytes:
-        """Read whole blocks; fewer bytes at the end of the file; OSError where unreadable."""
+        """Read whole blocks, or fewer bytes at the end of the file.
+
+        Raises OSError if unreadable.
+        """
         ...
 
 
 class Window:
-    """A piece of one segment in memory, moved on as the scan asks for later blocks."""
+    """A buffered piece of one segment, which moves as the scan requests other blocks."""
 
     def __init__(self, read: Read, header: SegmentHeader, piece_bytes: int = READ_BYTES) -> None:
         self.header = header
@@ -60,13 +63,13 @@ class Window:
 
 
 def check_of_disk(error: OSError) -> None:
-    """Raise an error of reading again if it says nothing of what lies there."""
+    """Re-raise a read error that comes from permissions or resource limits, not from the disk."""
     if error.errno in _NOT_OF_THE_DISK:
         raise error
 
 
 def read_blocks(read: Read, file: str, offset: int, size: int) -> bytes:
-    """Read whole blocks; those that are unreadable or behind the end of the file are zeros.
+    """Read whole blocks, with zeros for those that are unreadable or past the end of the file.
 
     Raises OSError where the file cannot be opened now; see `check_of_disk`.
     """

@@ -1,8 +1,8 @@
-"""The writing end of a lone log: its batches one by one, what is durable, and trimming.
+"""The writer state of a standalone log: frames in flight, the durable position, and trimming.
 
-The driver asks for a place, encodes, reports the write begun, writes, and reports it done.
-Up to two writes may be in flight; only the finished ones without a gap before them are
-durable (S-3). A write of a log that has been replaced since proves nothing (S-4).
+For each frame, the driver gets a position, encodes the frame, calls `begin`, writes it and calls
+`finish`. Up to two writes may be in flight. A write is durable only when it and all earlier writes
+have finished (S-3). A write to a log that has been replaced since does not count (S-4).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class Trim(msgspec.Struct, frozen=True):
-    """The new base of the log, and the segments before it. The base is saved first."""
+    """A planned trim: the new base, and the segments before it. The driver saves the base first."""
 
     base: LogBase
     headers: tuple[SegmentHeader, ...]
@@ -45,7 +45,7 @@ class _Write(msgspec.Struct, gc=False):
 
 
 class LogWriter(SegmentWriter):
-    """The writing end of a log."""
+    """Tracks the head, the durable position and the segments of a standalone log."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class LogWriter(SegmentWriter):
         first_seq: int,
         log_gen: int,
     ) -> None:
-        """`earlier` are segments of the log before `starts`, which nobody has read."""
+        """`earlier` lists the segments before `starts`, which the scan skipped."""
         super().__init__(
             end,
             starts[-1].header,
@@ -79,7 +79,7 @@ class LogWriter(SegmentWriter):
         self.earlier = earlier
         self.index = index
         self._mark_offset = 0
-        """The index needs no mark before this offset of the present segment."""
+        """The offset in the current segment at which the next index entry is due."""
         self.in_flight: deque[_Write] = deque()
         """Frames handed to the disk and not finished."""
         self._witnessed_op = end.witnessed_op
@@ -91,7 +91,7 @@ class LogWriter(SegmentWriter):
 
     @property
     def wants_seal(self) -> bool:
-        """Whether something is durable that no later frame witnesses yet (S-7)."""
+        """Whether a durable batch has no witness yet, so that a seal should be written (S-7)."""
         return not self.in_flight and self.durable_op > self._witnessed_op
 
     def roll(self) -> None:
@@ -139,7 +139,7 @@ class LogWriter(SegmentWriter):
         return local_seq
 
     def _add_mark(self) -> None:
-        """Enter the present place in the index, if it deserves a mark."""
+        """Add the current position to the index, if an entry is due."""
         if self.index.is_due(self.header.number, self.offset):
             self.index.add(Mark(self._base(), self._last_boot))
         self._mark_offset = self.index.due_offset
@@ -166,10 +166,10 @@ class LogWriter(SegmentWriter):
     def plan_trim(
         self, before_op: int, kept_bytes: int = 0, halfway: LogBase | None = None
     ) -> Trim | None:
-        """Say which whole segments hold only batches below `before_op`, None if none does.
+        """Plan to trim the segments that hold only batches below `before_op`, or return None.
 
-        The newest `kept_bytes` of the log are not among them. `halfway` is where one of the
-        segments begins that nobody has read.
+        The newest `kept_bytes` of the log are never trimmed. `halfway` is the start of one of the
+        segments that the scan skipped.
         """
         headers, base = list(self.earlier), self.starts[0].base
         left_bytes = sum(start.header.size_bytes for start in self.starts)
@@ -187,7 +187,7 @@ class LogWriter(SegmentWriter):
         return Trim(base, tuple(headers)) if headers else None
 
     def _plan_unread(self, halfway: LogBase, kept_bytes: int) -> Trim | None:
-        """Say which of the segments before `starts` may go, where so much of them is to stay."""
+        """Plan to trim skipped segments up to `halfway`, if `kept_bytes` of them would remain."""
         old = tuple(header for header in self.earlier if header.number < halfway.segment)
         left = self.earlier[len(old) :]
         if not old or sum(header.size_bytes for header in left) < kept_bytes:
@@ -210,7 +210,7 @@ def writer_behind(
     sizes: SegmentSizes,
     earlier: tuple[SegmentHeader, ...],
 ) -> LogWriter:
-    """Return the writer that goes on where a scan ended."""
+    """Return a writer that continues the log where a scan ended."""
     return LogWriter(
         scan.end,
         scan.starts,

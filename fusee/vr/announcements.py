@@ -35,11 +35,11 @@ def on_introduction(state: ReplicaState, message: Introduction) -> None:
 
 
 def limit_right_to_act(state: ReplicaState) -> None:
-    """Keep the right to act within two thirds of the shortest configured timeout (N-15).
+    """Limit the primary's right to act to two thirds of the shortest configured timeout (N-15).
 
-    A member that has not connected yet may run the first release for as long as the group is at
-    level 1. At a later level it is left out: the right rests on answers to heartbeats, and a
-    member announces its timeout before its first answer counts.
+    While the group is at level 1, a member that has not connected yet may run the first release, so
+    that release's timeout is assumed. At a later level such a member is ignored: the right to act
+    depends on heartbeat replies, and a member announces its timeout before its first reply counts.
     """
     right_ns = state.timing.quorum_ns
     unknown = Announcement() if state.table.format_level == INITIAL_LEVEL else None

@@ -1,4 +1,4 @@
-"""Asking others for batches: at most once in a while, and of one member after the other."""
+"""Request missing batches from other replicas, at a limited rate and from each replica in turn."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BATCHES_PER_MESSAGE_MAX = 32
 
 
 def may_ask(state: ReplicaState, now_ns: int) -> bool:
-    """Whether it is time to ask somebody for something; then the next time is later."""
+    """Return whether the retry interval has passed. If it has, start the next interval."""
     if now_ns < state.may_ask_ns:
         return False
     state.may_ask_ns = now_ns + state.timing.retry_ns
@@ -26,7 +26,7 @@ def may_ask(state: ReplicaState, now_ns: int) -> bool:
 
 
 def ask(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Ask for what follows the own head, and for bodies that are damaged, now and then."""
+    """Request the batches after the head, and any damaged ones, at most once per retry interval."""
     if not may_ask(state, now_ns):
         return
     if not state.is_primary:
@@ -41,14 +41,14 @@ def ask(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 
 
 def ask_behind(state: ReplicaState, after: BatchId, ready: Ready) -> None:
-    """Ask for what follows a batch in the log of this view."""
+    """Request the batches that follow `after` in the log of the current view."""
     question = GetLog(epoch=state.epoch, view=state.view, after=after)
     first = None if state.is_primary else state.primary
     ready.messages.append((_someone(state, first=first), question))
 
 
 def _someone(state: ReplicaState, first: int | None) -> int:
-    """Return whom to ask: the primary at first, then one member after the other."""
+    """Return the slot to ask. Every other request goes to `first`, if given; the rest rotate."""
     others = state.listeners
     if first is not None and state.asked_count % 2:
         return first

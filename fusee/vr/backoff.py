@@ -1,19 +1,19 @@
-"""Back-off: a group whose primary paused and came back waits longer for the next pause (N-14).
+"""Lengthen the silence timeout after a primary has paused, so that it survives the next pause.
 
     old primary --Reminder--> all members        primary --Commit--> backups
 
-A step that holds the interpreter lock for five seconds silences its primary for as long. Without
-back-off the backups would depose that primary, its successor would run the same step, and no
-primary would ever record the result.
+A step that holds the GIL for five seconds silences its primary for five seconds. Without back-off
+the backups would depose that primary, its successor would run the same step, and no primary would
+ever record the result (N-14).
 
-The primary measures its own pause, as the gap between two of its heartbeats. A network partition
+The primary measures its own pause as the gap between two of its heartbeats. A network partition
 leaves no such gap, so it does not make the group slower to replace a host that hangs. If the pause
-cost the primary its view, the back-off becomes twice the pause. A pause that a back-off has
-covered renews it.
+cost the primary its view, the back-off becomes twice the pause. A pause during a back-off renews
+it.
 
-Back-off lengthens the time until a backup suspects its primary, and until a primary abdicates.
-It never lengthens the right to act: it is kept in memory only, so a restarted backup may not know
-of it (N-15).
+Back-off delays the moment when a backup suspects its primary and when a primary abdicates. It never
+lengthens the right to act, because it is kept in memory only and a restarted backup may not know
+about it (N-15).
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Backoff(msgspec.Struct):
     pause_ns: int = 0
     """The longest pause of this primary since a quorum last answered it."""
     resumed_ns: int = 0
-    """When its latest pause ended."""
+    """When the primary's latest pause ended."""
 
 
 def timeout_ns(state: ReplicaState) -> int:
@@ -49,7 +49,7 @@ def timeout_ns(state: ReplicaState) -> int:
 
 
 def adopt(state: ReplicaState, told_ns: int) -> None:
-    """Take over a back-off that is longer than this replica's own."""
+    """Adopt the back-off `told_ns` if it is longer than this replica's own."""
     told_ns = min(told_ns, PAUSE_FACTOR * state.timing.silence_max_ns)
     if told_ns > max(state.backoff.timeout_ns, state.timing.silence_ns):
         state.backoff.timeout_ns = told_ns
@@ -71,7 +71,7 @@ def measure_pause(state: ReplicaState, now_ns: int, answered_ns: int) -> None:
 
 
 def on_deposed(state: ReplicaState, now_ns: int) -> bool:
-    """A primary leaves its view. Return whether it had paused, so that the others must be told."""
+    """Start a back-off if the outgoing primary had paused. Return whether to notify the others."""
     measure_pause(state, now_ns, 0)
     pause_ns, state.backoff.pause_ns = state.backoff.pause_ns, 0
     adopt(state, PAUSE_FACTOR * pause_ns)

@@ -1,7 +1,7 @@
-"""The normal case on a backup: take the primary's batches in order, and acknowledge them.
+"""Normal operation on a backup: append the primary's batches in order and acknowledge them.
 
-Paper: Liskov and Cowling, VR Revisited (2012), section 4.1, step 4. We differ: what is
-acknowledged is how far the own disk holds the log of this view, not one operation.
+Paper: Liskov and Cowling, VR Revisited (2012), section 4.1, step 4. Unlike in the paper, a backup
+acknowledges the durable prefix of its log in this view, not a single operation.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
 
 
 def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready) -> None:
-    """The primary of the view has ordered a batch."""
+    """Handle a Prepare if this replica is a backup in status normal in the message's view."""
     if message.view != state.view or not state.is_normal or state.is_primary:
         return
     accept(state, state.primary, message, now_ns, ready)
 
 
 def accept(state: ReplicaState, primary: int, message: Prepare, now_ns: int, ready: Ready) -> None:
-    """Take a Prepare of the current view. The replica must be a backup in status normal."""
+    """Append the batch of a Prepare of the current view. Call only on a backup in status normal."""
     for batch in decoded(state, (message.batch,)):
         state.heard_ns[primary] = now_ns
         take(state, batch, ready)
@@ -46,10 +46,10 @@ def accept(state: ReplicaState, primary: int, message: Prepare, now_ns: int, rea
 
 
 def decoded(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
-    """Return the batches of this group, up to the first bytes that are none.
+    """Decode this group's batches from `data`, stopping at the first item that is malformed.
 
-    The transport counts those; a sound peer does not send them, and what it meant is asked
-    for again.
+    A healthy peer never sends such an item, and the transport counts corrupt messages. The replica
+    requests the missing batches again later.
     """
     batches: list[Batch] = []
     for one in data:
@@ -63,14 +63,17 @@ def decoded(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
 
 
 def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
-    """Append a batch of this view's log if it is the next one, with those kept behind it."""
+    """Append a batch and its buffered successors, or buffer it if it has arrived early.
+
+    A batch that is already in the log repairs a damaged copy and is acknowledged again.
+    """
     op = batch.op
     if op <= state.head_op:
         mine = state.tail.hash_at(op)
         if mine is not None and mine != batch.hash:
-            raise Diverged(op, "the primary of this view has ordered another batch before")
+            raise Diverged(op, "the primary of this view has proposed two different batches")
         writing.repair(state, batch, ready)
-        acknowledge(state, ready)  # N-5: the first answer may be lost.
+        acknowledge(state, ready)  # The first ack may have been lost (N-5).
         return
     if op <= state.head_op + state.limits.window_batches:
         state.early[op] = batch
@@ -82,14 +85,14 @@ def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
 
 
 def acknowledge(state: ReplicaState, ready: Ready) -> None:
-    """Tell the primary how far this disk holds the view's log (G-3)."""
+    """Report this backup's durable position to the primary, if it may do so now (G-3)."""
     if state.is_normal and may_vouch(state) and not state.is_primary:
         send_ack(state, ready)
 
 
 def send_ack(state: ReplicaState, ready: Ready) -> None:
-    """Send a PrepareOk. The replica must be a backup in status normal that may vouch (G-2)."""
-    # If the tail has forgotten the newest durable batch, it knows at least its own base.
+    """Send a PrepareOk. The backup must be in status normal, with a durable log view (G-2)."""
+    # The tail may have dropped the newest durable batch already. Use the tail's base then.
     durable_op = max(state.durable[state.slot], state.tail.base.op)
     message = PrepareOk(
         epoch=state.epoch,
@@ -106,7 +109,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
 
 
 def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -> None:
-    """The primary's heartbeat."""
+    """Handle the primary's heartbeat: adopt its commit position and timeouts, then reply."""
     if message.view != state.view or not state.is_normal or state.is_primary:
         return
     state.heard_ns[state.primary] = now_ns
@@ -126,14 +129,14 @@ def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -
 
 
 def learn(state: ReplicaState, commit: BatchId) -> None:
-    """Take over what is decided, as far as this log of this view reaches (N-6)."""
+    """Advance the commit position to `commit`, but not beyond this log's head (N-6)."""
     assert state.log_view == state.view
     if commit.op <= state.head_op:
         mine = state.tail.hash_at(commit.op)
         if mine is None:
-            return  # The tail has forgotten it, or it lies in a gap, where no commit position may.
+            return  # The op has left the tail, or is in a gap, where no commit position may be.
         if mine != commit.hash:
-            raise Diverged(commit.op, "the primary of this view has decided another batch")
+            raise Diverged(commit.op, "the primary committed a different batch than this log has")
     op = min(commit.op, state.head_op)
     if op > state.commit_op:
         set_commit(state, op)

@@ -1,9 +1,9 @@
-"""Batches that a replica misses: behind its head, or damaged in its log.
+"""Serve and receive the batches that a replica lacks: those after its head, and damaged ones.
 
-Inside a view any normal member has the log of the view and may answer (`GetLog`). A body is
-asked for by identity, of anybody (`GetBatches`), and only a batch whose identity is on the
-own chain is taken (H-4). Who does not have a batch, or cannot read it, is silent: a "no"
-outside a view change proves nothing (H-3).
+Every replica in status normal has the log of its view and can answer `GetLog`. `GetBatches`
+requests batches by identity from any replica, and the requester accepts only a batch whose identity
+is in its own hash chain (H-4). A replica that lacks a batch or cannot read it does not reply,
+because a negative reply proves nothing outside a view change (H-3).
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ BYTES_PER_MESSAGE_MAX = 1 << 20
 
 
 def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) -> None:
-    """A member of the same view is behind. Before the view begins it may learn what is decided."""
+    """Send log entries to a lagging replica of this view.
+
+    In a view change, send only committed ones.
+    """
     if message.view != state.view or not may_speak(state):
         return
     after = message.after
@@ -42,7 +45,7 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
         ready.reads.append(ReadLog(slot, after, until_op=state.tail.base.op))
         return
     if state.tail.hash_at(after.op) != after.hash:
-        return  # Not a log of this view: its owner is still to learn of it.
+        return  # The requester has not installed this view's log yet.
     following = state.tail.get(after.op + 1)
     if following is not None and following.is_on_disk_only:
         ready.reads.append(ReadLog(slot, after, until_op=state.commit_op))
@@ -54,13 +57,20 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
 
 
 def _decided_op(state: ReplicaState) -> int:
-    """The end of the last epoch is decided, and who was replaced never hears that again (M-6)."""
+    """Return the last op that is known to be committed.
+
+    The batch that ended the previous epoch is committed, but a replaced member gets no further
+    heartbeat that says so (M-6).
+    """
     start = state.table.start
     return start.op if start.op > state.commit_op and state.tail.holds(start) else state.commit_op
 
 
 def fitting(batches: Iterable[Batch | None]) -> list[Batch]:
-    """Return as many batches as one message takes, at least one, up to one that cannot be read."""
+    """Return the leading batches that fit in one message, stopping at an unreadable one (None).
+
+    The first batch is included even if it exceeds the size limit.
+    """
     taken: list[Batch] = []
     size_bytes = 0
     for batch in batches:
@@ -74,14 +84,14 @@ def fitting(batches: Iterable[Batch | None]) -> list[Batch]:
 
 
 def on_read(state: ReplicaState, read: ReadLog, batches: Sequence[Batch], ready: Ready) -> None:
-    """The disk has given what a member asked for, or a part of it, or nothing."""
+    """Reply to a peer with the batches read from disk for it, which may be only some, or none."""
     if not batches:
         donating.on_nothing_read(state, read, ready)
         return
     if read.after is None:
         ready.messages.append((read.to, _bodies(state, batches)))
     elif may_speak(state):
-        # What is decided is in the log of every later view, so also of one entered meanwhile.
+        # Committed batches are in every later view's log, so a view change since is harmless.
         ready.messages.append((read.to, range_of(state, read.after, batches)))
 
 
@@ -97,7 +107,7 @@ def range_of(state: ReplicaState, after: BatchId, batches: Iterable[Batch]) -> L
 
 
 def on_log_range(state: ReplicaState, message: LogRange, now_ns: int, ready: Ready) -> None:
-    """Batches of this view's log, from the primary or from another backup."""
+    """Handle batches of this view's log, sent by the primary or by another backup."""
     if message.view != state.view:
         return
     if not state.is_normal:
@@ -114,7 +124,7 @@ def on_log_range(state: ReplicaState, message: LogRange, now_ns: int, ready: Rea
 
 
 def on_get_batches(state: ReplicaState, slot: int, message: GetBatches, ready: Ready) -> None:
-    """Somebody misses bodies of batches whose identity it knows."""
+    """Send the batches that a peer has requested by identity, from memory or from disk."""
     found: list[Batch] = []
     older: list[BatchId] = []
     for wanted in message.wanted[:BATCHES_PER_MESSAGE_MAX]:
@@ -135,14 +145,17 @@ def _bodies(state: ReplicaState, found: Iterable[Batch]) -> Batches:
 
 
 def on_batches(state: ReplicaState, message: Batches, ready: Ready) -> bool:
-    """Bodies that were asked for; return whether the log to be installed got one of its own."""
+    """Handle batches requested by identity.
+
+    Return whether the pending install needed any of them.
+    """
     has_come = False
     for batch in decoded(state, message.batches):
         identity = BatchId(batch.op, batch.hash)
         job = state.job
         if job is not None and identity in job.links and identity not in job.bodies:
             job.bodies[identity] = batch
-            state.may_ask_ns = 0  # There is progress: go on at once.
+            state.may_ask_ns = 0  # After progress, send the next request without delay.
             has_come = True
         before = state.tail.get(batch.op - 1)
         unnamed = before if before is not None and not before.hash else None

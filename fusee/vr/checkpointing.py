@@ -1,9 +1,9 @@
-"""Checkpoints in a replica's life: which part an input belongs to, and what follows from it.
+"""Dispatch checkpoint messages and run store results to the modules that handle them.
 
-checkpoints   the own ones, those that others report, and the log that they let go of
-donating      giving one to a member that asks for a log which is gone
-fetching      taking one from others
-jumping       putting it where the own log ends
+- `fusee.vr.checkpoints` tracks each replica's checkpoint and decides how much log to trim.
+- `fusee.vr.donating` serves a checkpoint to a replica that requests a trimmed part of the log.
+- `fusee.vr.fetching` downloads a checkpoint from other replicas.
+- `fusee.vr.jumping` installs a downloaded checkpoint.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def on_message(state: ReplicaState, slot: int, message: CheckpointMessage, ready: Ready) -> None:
-    """A member asks for a checkpoint, or gives one."""
+    """Dispatch a message of the checkpoint transfer."""
     match message:
         case Offer():
             fetching.on_offer(state, message)
@@ -45,7 +45,7 @@ def on_message(state: ReplicaState, slot: int, message: CheckpointMessage, ready
 
 
 def on_store(state: ReplicaState, outcome: StoreOutcome, ready: Ready) -> None:
-    """The run store has come to a mark, or has done what was asked of it."""
+    """Dispatch a result or a notification from the run store."""
     match outcome:
         case Made():
             checkpoints.on_made(state, outcome.checkpoint)
@@ -64,7 +64,7 @@ def on_store(state: ReplicaState, outcome: StoreOutcome, ready: Ready) -> None:
 
 
 def look(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """After every input: what is new may allow a checkpoint to be named, used, or asked for."""
+    """Record, install or request a checkpoint if the last input has made that possible."""
     if checkpoints.cover(state):
         normal.after_write(state, ready, has_moved=True)
     checkpoints.keep(state, ready)

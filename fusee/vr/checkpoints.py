@@ -1,15 +1,15 @@
-"""Checkpoints of the run store as the group sees them, and the log that they let go of.
+"""Track the run store checkpoints of all replicas, and decide how much of the log to trim.
 
-    mark in the log ─> each store comes to it ─Made─> superblock ─PrepareOk─> f + 1 members have it
-                                                          │                        │
-                                                          └── the log below the one before goes
+    mark in the log ─> each store reaches it ─Made─> superblock ─PrepareOk─> f + 1 replicas have it
+                                                         │                          │
+                                                         └─ trim to the previous one ┘
 
-A checkpoint is made at the same batch everywhere and has the same content id (C-1). Reports are
-of what a superblock names, so nobody counts who is only about to have it (C-5), and they belong
-to a view, like acks: they come again with every heartbeat.
+Every replica makes a checkpoint at the same batch and gets the same content id (C-1). A replica
+reports only the checkpoint in its superblock, so one that is still being written or downloaded
+never counts (C-5). Like acks, reports are valid for one view. Every heartbeat reply repeats them.
 
-Source: VR Revisited (2012), section 5.1, and TigerBeetle's checkpoint ids. We differ: what is
-compared is the content, not the bytes of files.
+Source: VR Revisited (2012), section 5.1, and TigerBeetle's checkpoint ids. Unlike there, replicas
+compare the content of their stores, not the bytes of files.
 """
 
 from __future__ import annotations
@@ -35,58 +35,61 @@ if TYPE_CHECKING:
 
 
 class Checkpoints(msgspec.Struct):
-    """What one replica knows of checkpoints, its own and those of others."""
+    """One replica's knowledge of its own checkpoints and those of its peers."""
 
     own: Checkpoint = Checkpoint()
-    """The newest one, which the superblock names."""
+    """The newest checkpoint that is recorded in the superblock."""
     before: Checkpoint = Checkpoint()
-    """The one before it. The log is kept from there on: a member that is late needs no chunks."""
+    """The previous checkpoint.
+
+    The log after it is kept, so a slightly late replica needs no transfer.
+    """
     made: Checkpoint = Checkpoint()
-    """The newest one that the store has made; the superblock is told when it may be."""
+    """The newest checkpoint that the store has made. It may not be in the superblock yet."""
     keeping: Keep | None = None
-    """What is on its way to the superblock."""
+    """The `Keep` duty that is in progress."""
     floor_op: int = 0
-    """Of what is above the log has let go of nothing."""
+    """No batch above this op has been trimmed."""
     is_awaited: bool = False
-    """Since the last mark somebody has asked for batches that memory has let go of, ..."""
+    """Whether a peer has, since the last mark, requested batches that are no longer in memory."""
     was_awaited: bool = False
-    """... or before that, since the last mark but one."""
+    """The same for the interval between the last two marks."""
     has_more: bool = False
-    """The log was kept longer for that."""
+    """Whether the last trim kept extra log for such a peer."""
     settled_op: int = 0
-    """f + 1 members have a checkpoint of this op or of a later one."""
+    """At least f + 1 members have a checkpoint at this op or a later one."""
     agreed: Checkpoint = Checkpoint()
-    """One that a quorum has named alike."""
+    """A checkpoint that a quorum has reported with the same content id."""
     disputed_op: int = 0
-    """There stores were seen to differ, and no quorum has agreed there or later; else 0."""
+    """The op at which stores differed, if no quorum has agreed there or later; otherwise 0."""
     is_distrusted: bool = False
-    """The own store has held something else than that, and is given to nobody (C-18)."""
+    """Whether the local store differed from `agreed`. It is then not offered to peers (C-18)."""
     reported: dict[int, Checkpoint] = {}
     reported_view: int = 0
-    """The view in which those reports came."""
+    """The view in which the entries of `reported` arrived."""
     covers: bool = False
-    """`own` came from others, and holds what is missing or damaged in the own log."""
+    """Whether `own` was just fetched and may cover missing or damaged batches of the local log."""
     ruined_op: int | None = None
-    """The own store is damaged, and is to be another member's (C-17); by this op it is known."""
+    """The `store_op` of the local store if it is damaged and must be fetched again (C-17)."""
     found_op: int = 0
-    """So far the log may have reached in an earlier life, and the store with it."""
+    """The highest op that the log, and so the store, may have reached before the last restart."""
     fetch: Fetch | None = None
-    """The checkpoint of another member, on its way here."""
+    """The download of a peer's checkpoint, if one is in progress."""
 
     @staticmethod
     def recovered(named: Checkpoint, base_op: int) -> Checkpoints:
-        """Return what a replica knows when it comes back: what its superblock names (C-13)."""
+        """Return the state after a restart, based on the checkpoint in the superblock (C-13)."""
         return Checkpoints(own=named, before=named, made=named, floor_op=base_op)
 
     def agree(self, agreed: Checkpoint) -> None:
-        """A quorum has named a checkpoint alike, which ends the disputes up to there (C-18)."""
+        """Record a checkpoint that a quorum agrees on. It ends any dispute up to its op (C-18)."""
         self.agreed = agreed
         if agreed.op >= self.disputed_op:
             self.disputed_op = 0
 
 
 def on_made(state: ReplicaState, checkpoint: Checkpoint) -> None:
-    """The store has come to a mark."""
+    """Record the checkpoint that the store has made at a mark."""
     known = state.checkpoints
     reach_op = max(state.whole_op, known.found_op)
     assert checkpoint.op <= reach_op, "the store is ahead of the log (C-2)"
@@ -96,33 +99,34 @@ def on_made(state: ReplicaState, checkpoint: Checkpoint) -> None:
 
 
 def keep(state: ReplicaState, ready: Ready) -> None:
-    """Have the newest checkpoint named by the superblock, and the log before it let go of.
+    """Ask the driver to record the newest checkpoint in the superblock and to trim the log.
 
-    C-12: not while the log may be replaced, or the superblock does not know whose it is.
+    This waits while a view change may replace the log, and until the log view is durable (C-12).
     """
     known = state.checkpoints
     if known.keeping is not None or not (state.is_normal and may_vouch(state)):
         return
     if known.made.op > state.commit_op and state.tail.holds(known.made.at):
-        # C-14: after a restart only the store may know that, and no quorum is there to say it.
+        # The store applies only committed batches. After a restart without a quorum, it may be the
+        # only evidence that they are committed (C-14).
         set_commit(state, known.made.op)
     is_new = known.own.op < known.made.op <= state.whole_op
     checkpoint, before = (known.made, known.own) if is_new else (known.own, known.before)
-    # C-4: what goes is in the stores of f + 1 members, and this one has a later checkpoint.
+    # Trim only what f + 1 stores hold, and only up to the previous local checkpoint (C-4).
     floor_op = max(known.floor_op, min(before.op, known.settled_op))
     if known.ruined_op is not None:
-        floor_op = known.floor_op  # The store that takes its place may be an older one.
-    # On a full disk nothing new is ordered, and there may be no mark for long.
+        floor_op = known.floor_op  # The replacement store may be older and need this log.
+    # A full disk stops new batches, so the next mark may be far off. Free the extra log now.
     if is_new or floor_op > known.floor_op or (known.has_more and state.is_full):
-        # C-16: who is late needs what follows the checkpoint that it takes.
+        # A lagging replica needs the log that follows the checkpoint it is fetching (C-16).
         is_awaited = (known.is_awaited or known.was_awaited) and not state.is_full
         known.keeping = ready.keep = Keep(checkpoint, floor_op, is_awaited=is_awaited)
 
 
 def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
-    """The superblock names a checkpoint, and the log begins later."""
+    """Finish a `Keep`: the checkpoint is in the superblock and the log has been trimmed."""
     known = state.checkpoints
-    assert known.keeping == kept, "a checkpoint was kept that nobody asked for"
+    assert known.keeping == kept, "a Keep completed that was not requested"
     known.keeping = None
     known.floor_op, known.has_more = kept.floor_op, kept.is_awaited
     if kept.checkpoint.op > known.own.op:
@@ -140,9 +144,10 @@ def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
 
 
 def cover(state: ReplicaState) -> bool:
-    """Miss nothing any more that a fetched checkpoint holds; return whether that is news.
+    """Stop repairing the batches that a newly fetched checkpoint covers. Return whether there was
+    one.
 
-    While the log is being replaced it stays as it was told.
+    This waits for status normal: during a view change the log must stay as it was reported.
     """
     known = state.checkpoints
     if not (known.covers and state.is_normal):
@@ -160,7 +165,7 @@ def cover(state: ReplicaState) -> bool:
 
 
 def on_installed(state: ReplicaState, checkpoint: Checkpoint, ready: Ready) -> None:
-    """The log begins behind a checkpoint that came from others, and the store is that one."""
+    """Switch to a fetched checkpoint's store, now that the log starts after that checkpoint."""
     known = state.checkpoints
     known.own = known.before = known.made = checkpoint
     known.floor_op = checkpoint.op
@@ -170,11 +175,11 @@ def on_installed(state: ReplicaState, checkpoint: Checkpoint, ready: Ready) -> N
     ready.store.append(Use(checkpoint))
 
 
-# ---------------------------------------------------------------- what members report
+# ---------------------------------------------------------------- reports from backups
 
 
 def on_report(state: ReplicaState, slot: int, reported: Checkpoint) -> None:
-    """A member's superblock names a checkpoint. The primary compares, and counts (C-1, C-4)."""
+    """On the primary, record the checkpoint in a member's superblock and recount (C-1, C-4)."""
     known = _known_in_view(state)
     if known.reported.get(slot) == reported:
         return
@@ -183,7 +188,7 @@ def on_report(state: ReplicaState, slot: int, reported: Checkpoint) -> None:
 
 
 def settle(state: ReplicaState) -> None:
-    """Count who has which checkpoint; the others hear of it with the next heartbeat."""
+    """Compare and count the reported checkpoints. The next heartbeat carries the result."""
     known = _known_in_view(state)
     named = [known.own, *known.reported.values()]
     held: list[OpNumber] = []
@@ -191,17 +196,17 @@ def settle(state: ReplicaState) -> None:
         alike, there = named.count(one), sum(other.op == one.op for other in named)
         if alike >= state.quorum:
             known.agree(one)
-        if alike >= state.quorum or alike == there:  # What is disputed lets no log go.
+        if alike >= state.quorum or alike == there:  # A disputed checkpoint allows no trim.
             held.append(OpNumber(one.op))
         elif one.op > known.agreed.op:
             known.disputed_op = max(known.disputed_op, one.op)
     if not held and len(named) == state.member_count and len({one.op for one in named}) == 1:
-        raise Diverged(known.own.op, "no quorum of run stores holds the same")
+        raise Diverged(known.own.op, "the run stores differ, and no quorum of them agrees")
     known.settled_op = max(known.settled_op, quorum_op(held, state.quorum))
 
 
 def give_in(state: ReplicaState, ready: Ready) -> None:
-    """Have the own store replaced if a quorum holds something else at the same mark (C-18)."""
+    """Have the local store replaced if it differs from a quorum's at the same mark (C-18)."""
     known = state.checkpoints
     if known.own.op == known.agreed.op and known.own != known.agreed and not known.is_distrusted:
         known.is_distrusted = True
@@ -209,7 +214,10 @@ def give_in(state: ReplicaState, ready: Ready) -> None:
 
 
 def _known_in_view(state: ReplicaState) -> Checkpoints:
-    """Forget reports of an earlier view: a slot may be somebody else's by now (M-10)."""
+    """Return the checkpoint state, after dropping the reports of earlier views (M-10).
+
+    In an earlier view, a slot may have belonged to another member.
+    """
     known = state.checkpoints
     if known.reported_view != state.view:
         known.reported, known.reported_view = {}, state.view

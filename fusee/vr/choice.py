@@ -1,10 +1,10 @@
-"""Which log a new view begins with: from what each member says of its own to one chain.
+"""Select the log that a new view begins with, from the members' DoViewChange messages.
 
-The most dangerous decision of the protocol, so it is one pure function over the
-DoViewChange messages. It keeps every batch that may have been committed, and drops one only
-when f + 1 members prove that they never acknowledged it: q acks and f + 1 members without
-an ack cannot both exist. Damaged is not missing: a member that cannot read a batch, or
-cannot say whether it had one, has no say about it.
+A mistake here loses committed data, so the selection is one pure function. It keeps every batch
+that may have been committed. It drops a batch only when f + 1 members prove that they never
+acknowledged it (a nack), because a quorum of acks and f + 1 nacks cannot both exist. Damaged is not
+the same as missing: a member that cannot read a batch, or is uncertain whether it had one, does not
+nack it.
 
 Rules: docs/internals/replication.md, "Choosing the log of a view". Sources: Liskov and
 Cowling (2012) 4.2; Alagappan et al., Protocol-Aware Recovery (FAST '18) 3.4; TigerBeetle's
@@ -28,37 +28,38 @@ if TYPE_CHECKING:
 
 
 class Chosen(msgspec.Struct, frozen=True):
-    """The log of the new view: `links` are the ops above the chooser's own commit position.
+    """The selected log. `links` identifies its batches above the new primary's commit position.
 
-    With `is_far` nobody has said which batches lead there from that position: `links` are then
-    the ops above `commit`, and what is decided below is still to be learned.
+    With `is_far`, the reports do not identify all batches between that position and `commit`.
+    `links` then starts above `commit`, and the new primary must fetch the committed batches below
+    it.
     """
 
     links: tuple[BatchId, ...]
     commit: BatchId
-    """The highest position that any member knows to be decided."""
+    """The highest position that any member knows to be committed."""
     is_far: bool = False
 
 
 class Undecided(msgspec.Struct, frozen=True):
-    """More members must speak before `op` can be kept or dropped (step 9)."""
+    """The reports so far do not show whether `op` must be kept or may be dropped."""
 
     op: int
     hash: bytes = b""
-    """Empty where nobody knows which batch it was."""
+    """The hash of the batch, or empty if no report gives it."""
 
 
 class Opinion(StrEnum):
-    """What a member says of a batch that nobody can read."""
+    """The state of an undecided batch on one member, according to that member's report."""
 
     DAMAGED = "damaged"
     IN_DOUBT = "in doubt"
-    """It cannot say whether it ever had it."""
+    """The member is uncertain whether it ever had the batch."""
     ABSENT = "never had it"
 
 
 class Diverged(Exception):
-    """Two different batches for one op of one log: the group has forked (B-3). Nothing goes on."""
+    """Two different batches exist for one op of one log. The replica must stop (B-3)."""
 
     def __init__(self, op: int, text: str) -> None:
         super().__init__(f"op {op}: {text}. The group has diverged; stop it and keep the logs.")
@@ -72,12 +73,14 @@ def choose(
     start: BatchId = NOTHING,
     given_up: Undecided | None = None,
 ) -> Chosen | Undecided:
-    """Return the log above `own`, the chooser's commit position, or why it is too early.
+    """Select the log above `own`, the new primary's commit position, or return the undecided op.
 
-    `said` maps slots to what their members said for one view; `quorum` is f + 1. `start`
-    is the batch that ended the epoch before, which is decided. Where the choice is open at
-    `given_up` an operator has ended the log there (V-14). Raises `Diverged`. Needs a quorum of
-    members including the chooser.
+    `said` maps slots to their reports for one view. It must hold at least `quorum` (f + 1) reports,
+    including the new primary's. `start` is the committed batch that ended the previous epoch.
+    `given_up` is a batch that an operator has abandoned: if the selection is undecided at exactly
+    that batch, the log ends before it (V-14).
+
+    Raises `Diverged` if the reports contradict each other.
     """
     assert len(said) >= quorum
     log_view = max(change.log_view for change in said.values())
@@ -89,7 +92,7 @@ def choose(
     for op in range((commit.op if is_far else own.op) + 1, max(view.top, commit.op) + 1):
         known = hashes.get(op)
         if known is None:
-            assert op > commit.op, "where a log is decided is known"
+            assert op > commit.op, "the hash of a committed op must be known"
             if not view.may_be_held(op):
                 break
             if view.nacks_of_unknown(op) >= quorum or given_up == Undecided(op):
@@ -106,7 +109,7 @@ def choose(
 
 
 def opinion_of(change: DoViewChange, op: int) -> Opinion:
-    """Return what a member says of an op that the choice is open at."""
+    """Return the state of the undecided `op` according to one member's report."""
     if _abstains(change, op):
         return Opinion.IN_DOUBT
     is_held = any(held.op == op for held in change.suffix)
@@ -114,7 +117,7 @@ def opinion_of(change: DoViewChange, op: int) -> Opinion:
 
 
 class _Opinions:
-    """What the members say of single ops."""
+    """The reports of one view change, indexed for questions about single ops."""
 
     def __init__(self, said: Mapping[int, DoViewChange], log_view: int) -> None:
         self._said = said
@@ -124,7 +127,7 @@ class _Opinions:
         self._inside = {
             slot: change for slot, change in said.items() if change.log_view == log_view
         }
-        """Members whose log is of the newest log view (step 1): only their logs are followed."""
+        """The reports with the newest log view. Only their logs are followed."""
         self._start_op = max(change.vouch.op for change in self._inside.values())
 
     @property
@@ -133,10 +136,10 @@ class _Opinions:
         return max(max(change.head_op, change.unknown_op_max) for change in self._inside.values())
 
     def canonical(self, start: BatchId) -> dict[int, bytes]:
-        """Return the hashes of the newest log, as far as messages prove them (steps 2 and 3).
+        """Return the hashes of the newest log by op, as far as the reports prove them.
 
-        From the logs of the newest log view, from what any member knows to be decided, and
-        backwards along `prev` links, whoever still holds the batch that carries the link.
+        They come from the logs of the newest log view, from what any member knows to be committed,
+        and from the `prev` link of a known batch, whichever member holds it.
         """
         hashes = {start.op: start.hash}
         for change in self._said.values():
@@ -148,7 +151,7 @@ class _Opinions:
             _note(hashes, change.vouch.op, change.vouch.hash)
             for op, held in self._held[slot].items():
                 _note(hashes, op, held.hash)
-        # Only ops that somebody holds have a link. Those below are as many as the group is old.
+        # Visit only the ops in the reports. The range below them grows with the age of the group.
         for op in sorted({op for known in self._held.values() for op in known}, reverse=True):
             if op not in hashes:
                 continue
@@ -165,16 +168,17 @@ class _Opinions:
         return b""
 
     def may_be_held(self, op: int) -> bool:
-        """Whether a member of the newest log view has `op`, or cannot say (step 5)."""
+        """Return whether a member of the newest log view has `op` or is uncertain about it."""
         return any(
             change.head_op >= op or _abstains(change, op) for change in self._inside.values()
         )
 
     def nacks_of_unknown(self, op: int) -> int:
-        """Count who certainly never acknowledged an op whose identity nobody knows (step 6).
+        """Count the members that certainly never acknowledged an op whose hash is unknown.
 
-        A member of an older log view may have had it below where the newest log began; above
-        that, only members of the newest log view were ever asked to acknowledge it.
+        A member of an older log view may have acknowledged the op if it is not above the start of
+        the newest log. Above that start, only members of the newest log view were asked to
+        acknowledge it.
         """
         count = 0
         for slot, change in self._said.items():
@@ -185,7 +189,7 @@ class _Opinions:
         return count
 
     def count(self, op: int, known: bytes) -> tuple[int, int]:
-        """Return how many have a batch, and how many prove that they never acknowledged it."""
+        """Return how many members can read a batch, and how many prove that they never acked it."""
         haves = nacks = 0
         for slot, change in self._said.items():
             held = self._held[slot].get(op)

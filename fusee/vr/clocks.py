@@ -1,14 +1,17 @@
-"""Whose clock a group goes by: the primary's, as far as others agree with it (TM-2).
+"""Bound the primary's wall clock by the clocks of the other members (TM-2).
 
-    others --DoViewChange, PrepareOk: what their wall clocks say--> primary: TimeBounds --> engine
+    backups --wall clock in DoViewChange and PrepareOk--> primary: TimeBounds --> engine
 
-Of N members f may have a wrong clock, so time that f others have reached, or have yet to reach,
-is right by at least one sound clock. Everything here is microseconds; a clock is known by what
-it says, or would have said, at time 0 of the own monotonic clock. So a wall clock that is set
-moves nothing but itself, and what was heard of the others stays good.
+Up to f members may have a wrong clock. So if the primary and f others have all reached a time, or
+have all not reached it, at least one correct clock agrees.
 
-Source: Marzullo (1984), by way of TigerBeetle's clock. We differ: no common interval is looked
-for. The reports that a view begins with tell of enough clocks, so no time is lost before it.
+Times are in microseconds. Each clock is stored as the value it would have shown at time 0 of the
+local monotonic clock, so setting the local wall clock does not invalidate the readings of the
+others.
+
+Source: Marzullo (1984), by way of TigerBeetle's clock. Unlike there, no common interval is
+computed. The reports of a view change carry enough clock readings, so a new view never waits for
+them.
 """
 
 from __future__ import annotations
@@ -20,43 +23,43 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 APART_US_MAX = 1_000_000
-"""Clocks that differ by less are taken for equal."""
+"""Clocks that differ by less than this count as equal."""
 ROUND_NS_MAX = 200_000_000
-"""An answer that took longer tells too little of the time."""
+"""A reply with a longer round trip is too imprecise to use as a clock reading."""
 
 
 class TimeBounds(NamedTuple):
-    """Between which times a primary's clock is believed, as they stand at monotonic time 0."""
+    """The range in which the primary's wall clock is trusted, as of monotonic time 0."""
 
     earliest_us: int
     latest_us: int
 
     def bound(self, wall_us: int, monotonic_ns: int) -> int:
-        """Return the time of the group, of what the own clocks say."""
+        """Return the group time: the local wall clock, clamped to these bounds."""
         passed_us = monotonic_ns // 1000
         return max(self.earliest_us + passed_us, min(wall_us, self.latest_us + passed_us))
 
 
 UNBOUNDED = TimeBounds(-(1 << 62), 1 << 62)
-"""Nobody has told of another clock."""
+"""The bounds before any other clock has been read."""
 
 
 def said_us(state: ReplicaState, now_ns: int) -> int:
-    """Return what the own wall clock says, for others; 0 before it was looked at."""
+    """Return the wall clock time for peers, or 0 if the driver has not read the clock yet."""
     return 0 if state.clock_us is None else state.clock_us + now_ns // 1000
 
 
 def on_report(state: ReplicaState, slot: int, clock_us: int, now_ns: int) -> None:
-    """A member tells its time with the report of its log.
+    """Record the clock reading in a member's DoViewChange.
 
-    It seems to be behind by as long as that took: what follows from it errs towards waiting.
+    The message's delay makes that clock seem slow. The error is safe: it only makes timers wait.
     """
     if clock_us and slot != state.slot:
         _note(state, slot, clock_us - now_ns // 1000)
 
 
 def on_answer(state: ReplicaState, slot: int, answer: PrepareOk, now_ns: int) -> None:
-    """A backup tells what its clock said when it heard a heartbeat."""
+    """Record the time at which a backup received a heartbeat, by the backup's clock."""
     is_new = answer.echo_ns > state.heard_ns.get(slot, 0)
     if is_new and answer.echo_us and now_ns - answer.echo_ns <= ROUND_NS_MAX:
         _note(state, slot, answer.echo_us - (answer.echo_ns + now_ns) // 2000)
@@ -67,8 +70,8 @@ def _note(state: ReplicaState, slot: int, clock_us: int) -> None:
     faulty = state.quorum - 1
     known = sorted(state.clocks_us.values())
     if len(known) < faulty:
-        return  # What the last view has told still holds.
-    # Who has not spoken may have the earliest clock of all.
+        return  # Keep the bounds of the previous view.
+    # A member without a reading may have the earliest clock, so a lower bound needs all readings.
     has_all = len(known) == state.member_count - 1
     state.time_bounds = TimeBounds(
         known[faulty - 1] - APART_US_MAX if has_all else UNBOUNDED.earliest_us,
@@ -77,9 +80,9 @@ def _note(state: ReplicaState, slot: int, clock_us: int) -> None:
 
 
 def ahead_us(state: ReplicaState) -> dict[int, int]:
-    """Return how far each clock that this primary knows, its own too, is ahead of the middle one.
+    """Return how far each known clock, including this primary's, is ahead of the median, by slot.
 
-    Of two clocks the later one is ahead: it is the one that is not followed.
+    With two clocks, the earlier one is the median, because group time follows it.
     """
     if state.clock_us is None:
         return {}

@@ -1,10 +1,10 @@
-"""What time does: heartbeats, silence, a quorum that is gone, and asking again (N-11, V-5, SD-1).
+"""Handle timer ticks: heartbeats, silence timeouts, quorum loss and retries (N-11, V-5, SD-1).
 
-The driver calls `on_tick` by the time that `next_tick_ns` names, after it has read every ready
-socket: a replica that woke late must hear before it judges. Additional ticks do no harm.
+The driver calls `on_tick` no later than `next_tick_ns`. It reads every ready socket first, so that
+a replica that woke late sees waiting messages before it suspects a peer. Extra ticks do no harm.
 
-A replica at rest ticks at most once a heartbeat. While it waits for anything, it ticks and
-repeats its messages at the shortest interval, so that no failover or repair is slow (N-17).
+An idle replica ticks at most once per heartbeat. While it waits for anything, it ticks and repeats
+its messages at the shortest interval, to keep failover and repair fast (N-17).
 """
 
 from __future__ import annotations
@@ -27,13 +27,16 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 HEARTBEAT_NS_MAX: Final = 100_000_000
-"""Operators judge a backup by the age of its last answer, however long the silence timeout is."""
+"""Upper bound of the heartbeat interval.
+
+Status checks rate a backup by the age of its last reply.
+"""
 BACKUP_BEATS: Final = 3
-"""A backup at rest ticks once in so many heartbeats: it only has to notice that they have ended."""
+"""An idle backup ticks once per this many heartbeats. It only has to notice that they stop."""
 
 
 def on_tick(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
-    """Time has passed, and this replica looks at it so much later than it meant to (N-12)."""
+    """Handle a tick. `late_ns` is how much later than scheduled it runs (N-12)."""
     if state.status is ReplicaStatus.NORMAL:
         if state.is_primary:
             _lead(state, now_ns, late_ns, ready)
@@ -52,10 +55,10 @@ def next_tick_ns(state: ReplicaState, now_ns: int) -> int:
 
 
 def heartbeat_ns(state: ReplicaState) -> int:
-    """Return the time between the heartbeats of a group at rest: a tenth of the silence timeout.
+    """Return the heartbeat interval of an idle group: a tenth of the silence timeout.
 
-    It is derived from the right to act, which is two thirds of the shortest timeout of any
-    member. So the most impatient member hears enough heartbeats, and back-off changes nothing.
+    It is derived from the right to act, which is two thirds of the shortest timeout of any member.
+    So that member gets enough heartbeats, and back-off does not change the interval.
     """
     return max(min(state.quorum_ns * 3 // 20, HEARTBEAT_NS_MAX), state.timing.heartbeat_ns)
 
@@ -96,12 +99,14 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     backoff.measure_pause(state, now_ns, since_ns)
     abdicate_ns = abdication_ns(state)
     state.is_abdicated = now_ns > since_ns + abdicate_ns
-    # Who has slept has no right to act, but may ask once more: the others may be there still.
+    # A primary that was paused loses its right to act, but may send another heartbeat: the backups
+    # may still follow it.
     since_ns += state.overslept_ns
     if not _is_due(state, now_ns):
         return
     if now_ns <= since_ns + abdicate_ns:
-        # SD-1: otherwise it is silent, or its heartbeats would hinder the others.
+        # Past this deadline the primary stays silent, or its heartbeats would keep the backups from
+        # replacing it (SD-1).
         judge(state)
         backoff.decay(state, now_ns)
         beat(state, now_ns, ready)
@@ -118,7 +123,7 @@ def _follow(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
     is_suspect = now_ns - heard_ns > silence_ns(state) or now_ns < state.suspect_until_ns
     if is_suspect and would_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
-    elif is_missing(state):  # H-7: no view has waited for these.
+    elif is_missing(state):  # Repair the batches that the view change did not wait for (H-7).
         ask(state, now_ns, ready)
 
 

@@ -1,4 +1,4 @@
-"""How far the log is decided, and saying so."""
+"""Advance the commit position, and announce it to the backups in heartbeats."""
 
 from __future__ import annotations
 
@@ -14,12 +14,11 @@ if TYPE_CHECKING:
 
 
 def decide(state: ReplicaState) -> None:
-    """Rule N-2: decided is what a quorum of this view's members holds durably.
+    """Commit every batch that a quorum holds durably in this view (N-2).
 
-    So is what the view has inherited, for their logs are durably of this view (N-3).
-
-    The others hear of it with the next batch or heartbeat: a message of its own would wake
-    everybody once more for each commit.
+    This includes batches inherited from earlier views, because a backup acknowledges only after its
+    log view is durable (N-3). The next Prepare or heartbeat carries the new position. A separate
+    message would wake every backup once more per commit.
     """
     decided = quorum_op(state.durable.values(), state.quorum)
     if decided > state.commit_op:
@@ -27,7 +26,7 @@ def decide(state: ReplicaState) -> None:
 
 
 def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Say that the view goes on, and what is decided."""
+    """Send a heartbeat, which carries the commit position, to all members and guests."""
     state.announced_op = state.commit_op
     message = Commit(
         epoch=state.epoch,
@@ -45,11 +44,11 @@ def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 
 
 def set_commit(state: ReplicaState, op: int) -> None:
-    """Everything up to `op` of this log is decided."""
+    """Set the commit position to `op`, and drop old batches from memory if the tail is too long."""
     assert state.commit_op <= op <= state.head_op
     state.commit_op = OpNumber(op)
     tail, limits = state.tail, state.limits
     if op - tail.base.op > limits.kept_batches or tail.size_bytes > limits.kept_bytes:
-        # A sixteenth more than is needed, so that the next commits have nothing to drop.
+        # Drop a sixteenth more than necessary, so that the next commits have nothing to drop.
         kept_batches = limits.kept_batches - limits.kept_batches // 16
         tail.forget(state.whole_op, kept_batches=kept_batches, kept_bytes=limits.kept_bytes)

@@ -1,7 +1,7 @@
-"""Giving a checkpoint to a member that asks for a log which is gone (N-9).
+"""Serve a checkpoint to a replica that requests a part of the log that is gone (N-9).
 
-Whoever holds the checkpoint answers, member or not (M-6). Who has another one by now offers that;
-who has none is silent (H-3).
+Any replica that holds the checkpoint answers, even a replaced member (M-6). A replica that has
+moved on to another checkpoint offers that one instead. A replica without one does not reply (H-3).
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 
 def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
-    """The disk has nothing of what a member asked for. Will it ever have?
+    """Offer a checkpoint if it covers the requested batches that the disk could not return.
 
-    Not if the own checkpoint holds it: that was let go of, or has rotted and is not mended (H-5).
+    Such batches never come back: they were trimmed, or are damaged and will not be repaired (H-5).
     """
     ops = [batch.op for batch in asked.wanted] if asked.after is None else [asked.after.op + 1]
     if min(ops) <= state.checkpoints.own.op:
@@ -30,7 +30,7 @@ def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
 
 
 def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
-    """Offer the newest checkpoint that the superblock names."""
+    """Offer the checkpoint in the superblock to `slot`, unless the local store is distrusted."""
     checkpoint = state.checkpoints.own
     if checkpoint.op and may_speak(state) and not state.checkpoints.is_distrusted:
         message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
@@ -38,17 +38,17 @@ def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
 
 
 def on_get_manifest(slot: int, message: GetManifest, ready: Ready) -> None:
-    """A member wants to take a checkpoint."""
+    """Ask the store for the chunk list of the requested checkpoint."""
     ready.store.append(ReadManifest(slot, message.checkpoint))
 
 
 def on_get_chunk(slot: int, message: GetChunk, ready: Ready) -> None:
-    """A member wants a part of it."""
+    """Ask the store for the requested chunk."""
     ready.store.append(ReadChunk(slot, message.checkpoint, message.hash))
 
 
 def on_manifest_read(state: ReplicaState, read: ManifestRead, ready: Ready) -> None:
-    """The store has said which chunks there are."""
+    """Send the chunk list, or offer the current checkpoint if the requested one is gone."""
     if read.chunks is None:
         offer(state, read.to, ready)
         return
@@ -59,7 +59,7 @@ def on_manifest_read(state: ReplicaState, read: ManifestRead, ready: Ready) -> N
 
 
 def on_chunk_read(state: ReplicaState, read: ChunkRead, ready: Ready) -> None:
-    """The store has given a chunk."""
+    """Send the chunk, or offer the current checkpoint if the chunk is gone."""
     if read.data is None:
         offer(state, read.to, ready)
     else:

@@ -1,6 +1,7 @@
-"""Whether the own log holds the batch that ends the epoch (M-2, M-9).
+"""Track whether the local log holds the batch that ends the current epoch.
 
-Appended it changes nothing but this: nothing is ordered behind it. Decided it is in force.
+Once that batch is appended, the primary appends nothing after it (M-2). Its member table takes
+effect only when the batch is committed (M-9).
 """
 
 from __future__ import annotations
@@ -16,14 +17,17 @@ if TYPE_CHECKING:
 
 
 def note(state: ReplicaState, batch: Batch) -> None:
-    """A batch of the own log can be read."""
+    """Record the next member table if `batch`, a batch of the local log, ends the epoch."""
     if batch.kind == BatchKind.EPOCH and batch.epoch == state.epoch:
         state.ending = table_after(batch)
         state.is_steady = False  # A commit may now begin the next epoch.
 
 
 def look(state: ReplicaState) -> None:
-    """The log is another one: look through it. A table that it lacks is forgotten (C-11)."""
+    """Search the tail again after the log was replaced or opened.
+
+    A dropped table is forgotten (C-11).
+    """
     state.ending = None
     for entry in state.tail.after(state.tail.base.op):
         if entry.batch is not None:

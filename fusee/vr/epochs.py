@@ -1,13 +1,14 @@
-"""From one table of members to the next (M-1 to M-11).
+"""Reconfiguration: move the group from one member table, or epoch, to the next (M-1 to M-11).
 
-    near learners ──> the batch that ends the epoch, the last one of it (M-2)
-    decided by a quorum of the old members ──> the new table, durable ──> a view change (M-3)
+    learners catch up ──> the primary appends the last batch of the epoch (M-2)
+    a quorum of the old members commits it ──> the new table is saved ──> view change (M-3)
 
-There is no joint quorum: nothing of the new epoch exists before the old members have decided all
-of the old one. Who was away hears of the new table from anybody who has it (M-5).
+There is no joint quorum: the new epoch starts only after the old members have committed all of the
+old one. A replica that missed the change learns the new table from any peer that has it (M-5).
 
-Paper: Liskov and Cowling, VR Revisited (2012), section 7. We differ: views count on, and a new
-member is in the log's hands before the table names it. Model: tla/Membership.tla.
+Paper: Liskov and Cowling, VR Revisited (2012), section 7. Unlike in the paper, view numbers keep
+growing across epochs, and a new member copies the log before it enters the table. Model:
+tla/Membership.tla.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 
 
 def may_end(state: ReplicaState, now_ns: int) -> bool:
-    """Whether the primary may order the batch that ends the epoch (M-1)."""
+    """Return whether the primary may append the batch that ends the epoch (M-1)."""
     return (
         state.wish is not None
         and normal.can_propose(state)
@@ -45,21 +46,21 @@ def may_end(state: ReplicaState, now_ns: int) -> bool:
 
 
 def _can_all_read(state: ReplicaState, level: int) -> bool:
-    """Whether a level is the group's already, or every member has announced it (K-4)."""
+    """Return whether the group is at `level` already, or every member has announced it (K-4)."""
     return level == state.table.format_level or not announcements.slots_unready_for(state, level)
 
 
 def end(state: ReplicaState, now_us: int, ready: Ready) -> Batch:
-    """Order the last batch of the epoch."""
+    """Propose the last batch of the epoch, which holds the requested member table."""
     assert state.wish is not None
     sections = sections_of(state.wish.members, state.wish.format_level)
     return normal.propose(state, sections, now_us, ready, BatchKind.EPOCH)
 
 
 def turn(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Begin the next epoch if the batch that ends this one is decided (M-9).
+    """Begin the next epoch if the batch that ends this one is committed (M-9).
 
-    Until then its primary leads, and may be one whom the next table has no more (M-7).
+    Until then the primary keeps leading, even if the next table removes it (M-7).
     """
     ending = state.ending
     if ending is not None and state.commit_op >= ending.start.op:
@@ -67,7 +68,10 @@ def turn(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 
 
 def _next_view(state: ReplicaState, table: Table) -> int:
-    """Return the next view that the present primary leads, so that all enter the same (M-3)."""
+    """Return the first view of the new epoch: the next one that the current primary leads, if any.
+
+    Every replica computes the same view (M-3).
+    """
     count = len(table.members)
     leader = state.table.members[state.primary].incarnation
     views = range(state.view + 1, state.view + 1 + count)
@@ -77,7 +81,10 @@ def _next_view(state: ReplicaState, table: Table) -> int:
 
 
 def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Ready) -> None:
-    """Go by another table. Nothing that shows it leaves before it is durable (G-1)."""
+    """Switch to `table` and enter `view`.
+
+    Messages that reveal them wait until they are saved (G-1).
+    """
     if table.format_level > state.readable_level:
         raise DirectoryRefused(
             f"the group has committed format level {table.format_level}, and this release reads"
@@ -93,21 +100,24 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
     state.member_count = len(table.members)
     state.quorum = quorum_size(state.member_count)
     state.slot = table.place_of(state.incarnation, state.slot)
-    state.durable = {state.slot: durable_op}  # No call in between: other threads read `durable_op`.
+    state.durable = {state.slot: durable_op}  # No call since `slot`: other threads read both.
     state.was_member |= state.has_vote
     state.heard_ns.clear()
     state.lags_ns.clear()
     state.heard_log_view, state.given_up = 0, None
     state.ending = None
     view_change.enter(state, view, now_ns, ready)
-    # M-6: they may have what a quorum of the new members still misses.
+    # Keep the replaced members as guests: they may hold batches that the new ones lack (M-6).
     state.guests = before.without(state.table)
 
 
 def on_other_epoch(
     state: ReplicaState, slot: int, message: AnyMessage, now_ns: int, ready: Ready
 ) -> None:
-    """M-5: who is behind is told so, and nothing else it says counts."""
+    """Handle a message of another epoch: send the newer table to a peer, or learn it from one.
+
+    The content of the message is otherwise ignored (M-5).
+    """
     if message.epoch < state.epoch:
         table = state.table
         if table.start.op and may_speak(state):
@@ -119,5 +129,6 @@ def on_other_epoch(
         table = Table(message.epoch, message.members, message.start, 0, message.format_level)
         _begin(state, table, max(message.view, state.view + 1), now_ns, ready)
     elif not isinstance(message, Prepare) or may_ask(state, now_ns):
-        # Who still fetches a log of its own epoch uses up every turn to ask.
+        # Only Prepare is rate-limited here. A replica that is still fetching the log of its own
+        # epoch uses up the retry interval and would otherwise never ask.
         ready.messages.append((slot, GetView(epoch=state.epoch, view=state.view)))

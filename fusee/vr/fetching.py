@@ -1,14 +1,14 @@
-"""A checkpoint of another member on its way here, for who is behind every log.
+"""Download a checkpoint from other replicas, when no peer has the log that this replica needs.
 
-    "that log is gone" (Offer) ─> manifest ─> missing chunks, one by one ─> build ─> in hand
+    Offer ─> manifest ─> missing chunks, one by one ─> build the store ─> ready to install
 
-All of it happens beside the replica's life: it goes on taking and acknowledging what it has, and
-votes with its old log (C-8). Any member that has the same checkpoint may answer, since all cut it
-alike, and what was laid down stays so over restarts. Only a store that is in hand, and is what it
-was said to be, is ever installed (`fusee.vr.jumping`).
+The download runs in the background. The replica keeps appending and acknowledging what it can, and
+votes with its old log (C-8). Any replica with the same checkpoint can answer, because all of them
+split it into the same chunks. Saved chunks survive a restart. `fusee.vr.jumping` installs the store
+only after it is complete and its content id has been verified.
 
-Source: VR Revisited (2012), section 5.2. We differ: chunks are of rows, not of memory pages, and
-the old state stays in force until a single write replaces it.
+Source: VR Revisited (2012), section 5.2. Unlike in the paper, chunks hold rows, not memory pages,
+and the old state stays current until a single write replaces it.
 """
 
 from __future__ import annotations
@@ -30,30 +30,31 @@ if TYPE_CHECKING:
     from fusee.vr.store_duties import Built, ChunkStaged, Collected
 
 TRIES_MAX = 8
-"""After so many questions without an answer another checkpoint is taken, if one is offered."""
+"""After this many unanswered requests, the replica accepts the offer of a newer checkpoint."""
 TRIES_FOR_OLDER_MAX = 128
-"""And after so many an older one: the only member that has this one may be gone for good."""
+"""After this many, it also accepts an older one: the only replica with this one may be gone."""
 
 
 class Fetch(msgspec.Struct):
-    """How far a checkpoint has come."""
+    """The progress of one checkpoint download."""
 
     checkpoint: Checkpoint
     missing: list[bytes] | None = None
-    """Hashes of the chunks that are still to come; None before the manifest is here."""
+    """Hashes of the chunks still to fetch, or None until the manifest has arrived."""
     is_busy: bool = False
-    """The store is at work for it."""
+    """Whether the store is running a duty for this download."""
     is_built: bool = False
     may_ask_ns: int = 0
     tries: int = 0
-    """Questions since the last answer."""
+    """The number of requests since the last reply."""
     asked_count: int = 0
 
 
 def replace_ruined(state: ReplicaState) -> None:
-    """Have others offer their newest checkpoint, by asking for one that nobody has (C-17).
+    """Start replacing a damaged store by requesting a checkpoint that no peer has (C-17).
 
-    Where that is the one that is ruined here, they make a later one, though nothing else happens.
+    The peers reply with an offer of their newest one. If that is the checkpoint that is damaged
+    here, they make a later one, even in an idle group.
     """
     known = state.checkpoints
     if known.ruined_op is not None and known.fetch is None and state.others:
@@ -62,8 +63,10 @@ def replace_ruined(state: ReplicaState) -> None:
 
 
 def _is_wanted(state: ReplicaState, offered: Checkpoint) -> bool:
-    """Whether a checkpoint has what the own store lacks; where that is ruined, any will do that the
-    own log goes on from."""
+    """Return whether an offered checkpoint is newer than the local one.
+
+    If the local store is damaged, any other checkpoint will do from which the local log continues.
+    """
     known = state.checkpoints
     if known.ruined_op is None:
         return offered.op > known.own.op
@@ -71,38 +74,38 @@ def _is_wanted(state: ReplicaState, offered: Checkpoint) -> bool:
 
 
 def _gives_way(state: ReplicaState, fetch: Fetch, offered: Checkpoint) -> bool:
-    """Whether the checkpoint that is on its way is given up for another one."""
+    """Return whether to abandon the current download in favour of the offered checkpoint."""
     if fetch.is_busy:
         return False
     if offered.op > fetch.checkpoint.op:
         return fetch.tries >= TRIES_MAX
-    # What a ruined store had made up for is in no log here.
+    # The local log lacks the batches that the damaged store covered, so the offer must be newer.
     is_of_use = (state.checkpoints.ruined_op or 0) < offered.op < fetch.checkpoint.op
     return is_of_use and not fetch.is_built and fetch.tries >= TRIES_FOR_OLDER_MAX
 
 
 def on_offer(state: ReplicaState, message: Offer) -> None:
-    """A member has let go of the log that this one asked for, and offers what was in it.
+    """Start downloading a checkpoint that a peer offers in place of a trimmed log.
 
-    C-7: nothing that an older view speaks of, or that the store in force has. What the own log
-    holds is not taken either, see `fusee.vr.jumping`.
+    Offers from another view, and checkpoints that the current store already includes, are ignored
+    (C-7). `fusee.vr.jumping` also cancels a download that the local log makes unnecessary.
     """
     offered, fetch, keeping = message.checkpoint, state.checkpoints.fetch, state.checkpoints.keeping
     if message.view != state.view or not _is_wanted(state, offered):
         return
     if keeping is not None and keeping.is_fetched:
-        return  # The superblock is being told of the one in hand.
+        return  # The downloaded checkpoint is being written to the superblock.
     if fetch is not None and not _gives_way(state, fetch, offered):
         return
     if state.job is not None and state.job.checkpoint is not None:
         if state.job.is_submitted:
             return
-        state.job = None  # The log behind the last one is gone as well.
+        state.job = None  # The log after the previous checkpoint has been trimmed too.
     state.checkpoints.fetch = Fetch(offered)
 
 
 def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Ask for what is missing, of one member after the other."""
+    """Request the manifest or the next missing chunk, if the retry interval has passed."""
     fetch = state.checkpoints.fetch
     if fetch is None or fetch.is_busy or now_ns < fetch.may_ask_ns or not may_speak(state):
         return
@@ -117,13 +120,13 @@ def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     else:
         question = GetChunk(epoch=epoch, view=view, checkpoint=checkpoint, hash=fetch.missing[0])
     donors = state.listeners
-    # The same one as long as it answers.
+    # Stay with one peer while it answers. Otherwise move to the next.
     fetch.asked_count += fetch.tries > 1
     ready.messages.append((donors[fetch.asked_count % len(donors)], question))
 
 
 def on_manifest(state: ReplicaState, message: Manifest, ready: Ready) -> None:
-    """Somebody has told which chunks there are."""
+    """Record the chunk list, and ask the store which of the chunks it already has."""
     fetch = state.checkpoints.fetch
     if fetch is None or fetch.missing is not None or message.checkpoint != fetch.checkpoint:
         return
@@ -133,7 +136,7 @@ def on_manifest(state: ReplicaState, message: Manifest, ready: Ready) -> None:
 
 
 def on_chunk(state: ReplicaState, message: Chunk, ready: Ready) -> None:
-    """A chunk has come."""
+    """Have the store save a chunk if its hash is among the missing ones."""
     fetch = state.checkpoints.fetch
     if fetch is None or fetch.is_busy or not fetch.missing:
         return
@@ -144,12 +147,12 @@ def on_chunk(state: ReplicaState, message: Chunk, ready: Ready) -> None:
 
 
 def on_collected(state: ReplicaState, outcome: Collected, ready: Ready) -> None:
-    """Chunks can be laid down, and some lie there already."""
+    """Mark the chunks that the store already had as fetched."""
     _have(state, outcome.checkpoint, outcome.held, ready)
 
 
 def on_staged(state: ReplicaState, outcome: ChunkStaged, ready: Ready) -> None:
-    """A chunk is durable."""
+    """Mark a chunk as fetched, now that it is durable."""
     _have(state, outcome.checkpoint, frozenset((outcome.hash,)), ready)
 
 
@@ -165,17 +168,20 @@ def _have(
 
 
 def _of(state: ReplicaState, checkpoint: Checkpoint) -> Fetch:
-    """Return the fetch that the store was at work for: it goes on at once."""
+    """Return the download whose store duty has just ended, and let it continue without delay."""
     fetch = state.checkpoints.fetch
     assert fetch is not None
-    assert fetch.checkpoint == checkpoint, "the store was at work for another checkpoint"
+    assert fetch.checkpoint == checkpoint, "the store's result is for another checkpoint"
     fetch.is_busy = False
     fetch.may_ask_ns = fetch.tries = 0
     return fetch
 
 
 def on_built(state: ReplicaState, outcome: Built) -> None:
-    """A store was built. C-13: it counts only if it holds what the checkpoint is known by."""
+    """Accept the built store if it has the offered content id.
+
+    Otherwise drop the download (C-13).
+    """
     fetch = _of(state, outcome.checkpoint)
     if outcome.content_id == fetch.checkpoint.content_id:
         fetch.is_built = True
@@ -184,6 +190,6 @@ def on_built(state: ReplicaState, outcome: Built) -> None:
 
 
 def in_hand(state: ReplicaState) -> Checkpoint | None:
-    """Return the checkpoint that is only to be installed."""
+    """Return the checkpoint that is downloaded, verified and ready to install, if there is one."""
     fetch = state.checkpoints.fetch
     return fetch.checkpoint if fetch is not None and fetch.is_built else None

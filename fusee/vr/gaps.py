@@ -30,9 +30,9 @@ def first_undecided_op(state: ReplicaState) -> int:
 
 
 def ask_for_next(state: ReplicaState, op: int, ready: Ready) -> None:
-    """The batch after `op` has just named it: fetch it without waiting for a timer.
+    """Request the batch at `op` at once, now that its successor has revealed its hash.
 
-    A view change waits for rewrites (V-3), so it does not start any for decided batches (H-7).
+    A view change waits for rewrites (V-3), so it does not start any for committed batches (H-7).
     """
     use_candidates(state, ready)
     is_urgent = state.is_normal or op > state.commit_op
@@ -41,11 +41,11 @@ def ask_for_next(state: ReplicaState, op: int, ready: Ready) -> None:
 
 
 def ask_during_view_change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Ask for the damaged batches that a view may be waiting for.
+    """Request the damaged batches that the view change may be waiting for.
 
-    A gap above the commit position keeps this member from reporting all its log. Other damage
-    waits for the view (H-7), unless that does not begin: a member that is behind may need the
-    batch, and the only one who has it may not know that it is decided.
+    A gap above the commit position keeps this member from reporting its whole log. Other damage is
+    repaired after the view has begun (H-7), unless the view change stalls: a lagging member may
+    need the batch, and the only member that has it may not know that it is committed.
     """
     is_stalled = now_ns - state.view_since_ns > state.silence_ns
     if not (is_stalled or first_undecided_op(state)):
@@ -57,7 +57,7 @@ def ask_during_view_change(state: ReplicaState, now_ns: int, ready: Ready) -> No
 
 
 def use_candidates(state: ReplicaState, ready: Ready) -> None:
-    """Repair from this disk's own candidates whatever the chain has named by now (H-11)."""
+    """Repair damaged batches from the local candidates whose hashes are confirmed by now (H-11)."""
     tail = state.tail
     for identity in sorted(tail.candidates, key=lambda one: one.op, reverse=True):
         if tail.hash_at(identity.op) is not None:

@@ -1,10 +1,10 @@
-"""Making the log of a view the own log, and beginning the view with it.
+"""Install the log of a new view on this replica, and begin the view.
 
-    links (identities) -> bodies from anybody -> one bracket on disk -> log view on disk -> normal
+    batch identities -> fetch bodies -> write one bracket -> save the log view -> status normal
 
-In this order (I-2): a log view that is durable before its log would vouch for a log that
-nobody holds. Until the bracket is durable the old log is in force, and log and log view
-change together (I-3), also if the replica has entered a later view meanwhile.
+The order matters (I-2): a log view that was saved before its log would claim batches that the disk
+does not hold. The old log stays current until the bracket is durable. Then log and log view change
+together (I-3), even if the replica has entered a later view in the meantime.
 
 Paper: Liskov and Cowling, VR Revisited (2012), section 4.2, steps 3 to 5.
 """
@@ -43,12 +43,12 @@ def begin(
     now_ns: int,
     ready: Ready,
 ) -> None:
-    """Take up the log of the current view: `links` are its ops above the own commit position.
+    """Start installing the view's log. `links` identifies its batches above the commit position.
 
-    `start` is the head of the log the view began with; None if it begins with this one.
+    `start` is the head of the log that the view began with, or None if it begins with this log.
     """
     assert state.status is ReplicaStatus.VIEW_CHANGE
-    # What is decided may not be on this disk yet; what is damaged there stays so for now (I-5).
+    # Committed batches may not be on this disk yet. Damaged ones are repaired later (I-5).
     base = state.tail.id_at(min(state.commit_op, state.tail.first_in_memory() - 1))
     links = [state.tail.id_at(op) for op in range(base.op + 1, state.commit_op + 1)] + [*links]
     for place, link in enumerate(links):
@@ -66,7 +66,7 @@ def begin(
 
 
 def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Ask for the bodies that are missing, or write the log if none is (I-1)."""
+    """Request the missing batch bodies, or submit the install once all have arrived (I-1)."""
     job = state.job
     if job is None or job.is_submitted or not may_speak(state) or state.writing is not None:
         return
@@ -85,7 +85,7 @@ def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     job.is_submitted = True
     if not job.links and job.base.op == state.head_op and not job.is_far:
-        _adopt(state, job, (), ready)  # The own log is that log, to the byte.
+        _adopt(state, job, (), ready)  # The local log is already identical to the new one.
         return
     batches = tuple(body for link in job.links if (body := _body(state, job, link)) is not None)
     staged = job.commit if job.is_far else job.base
@@ -105,7 +105,7 @@ def _body(state: ReplicaState, job: InstallJob, link: BatchId) -> Batch | None:
 
 
 def on_installed(state: ReplicaState, installed: Install, ready: Ready) -> None:
-    """The bracket is durable: the log is that of its view, whatever view this replica is in."""
+    """Switch to the installed log now that its bracket is durable, even if its view has ended."""
     job = state.job
     assert job is not None
     assert job.is_submitted
@@ -142,12 +142,15 @@ def _adopt(state: ReplicaState, job: InstallJob, batches: Iterable[Batch], ready
 
 
 def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
-    """The superblock holds the promises; return whether the view begins on this replica (V-7)."""
+    """Begin the view once its log is installed and its log view saved.
+
+    Return whether it began (V-7).
+    """
     job = state.job
     if (
         state.status is not ReplicaStatus.VIEW_CHANGE
         or job is None
-        or not job.is_installed  # This superblock was asked for before the log began elsewhere.
+        or not job.is_installed  # The save was requested before the install finished.
         or not may_vouch(state)
         or state.log_view != state.view
     ):
@@ -173,11 +176,11 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
 def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     state.durable = {state.slot: state.durable_op}  # V-8: acks of an earlier view are void.
     state.heard_ns.clear()
-    state.lags_ns.clear()  # The silence of the last primary holds until others have answered.
+    state.lags_ns.clear()  # The previous primary's timeout applies until backups reply.
     state.view_since_ns = now_ns
     state.barrier_op = state.head_op
-    decide(state)  # Alone the own disk is the quorum, and nobody's ack will follow.
-    checkpoints.settle(state)  # Nor anybody's report of a checkpoint.
+    decide(state)  # In a group of one, no ack will arrive to trigger the commit.
+    checkpoints.settle(state)  # Nor will a checkpoint report.
     start_others(state, state.others, ready)
 
 
@@ -185,13 +188,13 @@ def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 
 
 def start_others(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
-    """The primary tells members the log of its view, as far back as it may be undecided there."""
+    """Send StartView to `slots`. It identifies every batch that may be uncommitted on a backup."""
     assert state.is_normal
     assert state.is_primary
     assert may_vouch(state)
     window_op = state.head_op - state.limits.window_batches
     base_op = max(state.tail.base.op, min(state.commit_op, window_op))
-    # Links are hashes, so they begin behind the last gap. A primary's gaps are all decided.
+    # The links need hashes, so they start after the last gap. A primary's gaps are all committed.
     base_op = max([base_op, *(entry.op + 1 for entry in state.tail.damaged() if not entry.hash)])
     message = StartView(
         epoch=state.epoch,
@@ -205,13 +208,16 @@ def start_others(state: ReplicaState, slots: Iterable[int], ready: Ready) -> Non
 
 
 def on_get_view(state: ReplicaState, slot: int, message: GetView, ready: Ready) -> None:
-    """A member has heard of a view and asks for its log."""
+    """On the primary, answer GetView with StartView."""
     if state.is_normal and state.is_primary and message.view <= state.view:
         start_others(state, [slot], ready)
 
 
 def ask_view(state: ReplicaState, slot: int, view: int, ready: Ready) -> None:
-    """Ask a primary for the log of its view. The one message that may show a later view (G-1)."""
+    """Ask a primary for its view's log.
+
+    Only this message may carry a view that is not saved (G-1).
+    """
     question = GetView(epoch=state.epoch, view=view)
     ready.messages.append((slot, question))
 
@@ -219,14 +225,14 @@ def ask_view(state: ReplicaState, slot: int, view: int, ready: Ready) -> None:
 def on_start_view(
     state: ReplicaState, slot: int, message: StartView, now_ns: int, ready: Ready
 ) -> None:
-    """The log of the current view, from its primary (V-10)."""
+    """Start installing the log that the primary of the current view has sent (V-10)."""
     if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:
         return
     if state.job is not None:
-        return  # A second one while the first is being installed.
+        return  # A duplicate: the first StartView is being installed.
     ids = [message.base, *(BatchId(link.op, link.hash) for link in message.links)]
     if ids[-1].op < state.commit_op:
-        raise Diverged(state.commit_op, "a new view drops a batch that is decided here")
+        raise Diverged(state.commit_op, "the new view's log lacks a batch that is committed here")
     has_gap = 0 < gaps.first_undecided_op(state) < ids[0].op
     if has_gap or (ids[0].op > state.commit_op and not state.tail.holds(ids[0])):
         undecided = [link for link in ids if link.op > message.commit.op]
@@ -235,7 +241,7 @@ def on_start_view(
     for link in ids:
         mine = state.tail.hash_at(link.op)
         if link.op <= state.commit_op and mine is not None and mine != link.hash:
-            raise Diverged(link.op, "a new view holds another batch than is decided here")
+            raise Diverged(link.op, "the new view's log differs from a batch committed here")
     held = [state.tail.id_at(op) for op in range(state.commit_op + 1, ids[0].op)]
     links = held + [link for link in ids if link.op > state.commit_op]
     begin(state, links, message.commit, message.start, now_ns, ready)

@@ -1,11 +1,11 @@
-"""A checkpoint that is in hand takes the place of what this replica lacks.
+"""Install a downloaded checkpoint in place of the batches that this replica lacks.
 
-    the own log holds its batch    the store is exchanged, the log goes on as it is
-    the own log ends before it     the log begins there: at once while the view goes on, else
-                                   together with the log of the next view (C-6)
+If the local log holds the checkpoint's batch, only the run store is replaced. If the log ends
+before that batch, it restarts at the checkpoint: immediately in status normal, or together with the
+new view's log during a view change (C-6).
 
-Whichever it is, one write of the superblock does it, and the acks that were withheld are given
-right after (C-5): what the log holds behind the checkpoint counts as durable from then on.
+Either way, one superblock write makes the switch. The batches after the checkpoint then count as
+durable, and the replica sends the acks that it had withheld (C-5).
 """
 
 from __future__ import annotations
@@ -25,32 +25,32 @@ if TYPE_CHECKING:
 
 
 def use(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Install what is in hand as soon as this log may change."""
+    """Install the downloaded checkpoint once the log may change, or cancel a needless download."""
     known = state.checkpoints
     if known.fetch is None or known.fetch.is_busy or known.keeping is not None:
         return
     is_needed = known.ruined_op is not None or is_gone(state, known.fetch.checkpoint.op)
     if known.fetch.checkpoint.op <= state.whole_op and not is_needed:
-        known.fetch = None  # C-7: the log has come after all.
+        known.fetch = None  # The log has caught up in the meantime (C-7).
         return
     if known.fetch.missing is not None and known.fetch.checkpoint.op < known.floor_op:
-        known.fetch = None  # C-17: since it was offered the log has let go of what follows it.
+        known.fetch = None  # The log after it has been trimmed since the offer (C-17).
         return
     checkpoint = in_hand(state)
     if checkpoint is None or not (state.is_normal and may_vouch(state)):
         return
-    state.tail.name(checkpoint.at)  # It may lie in a gap. It is decided, so it is of this log.
+    state.tail.name(checkpoint.at)  # It is committed, so its hash is valid for an op in a gap.
     is_before = is_needed and checkpoint.op <= state.tail.base.op
     if is_before or state.tail.holds(checkpoint.at):
         if checkpoint.op >= state.tail.first_in_memory():
-            return  # Its write is in flight: after a crash the log would end before the checkpoint.
+            return  # Its batch is not on disk yet. After a crash the log would end before it.
         known.keeping = ready.keep = Keep(checkpoint, known.floor_op, is_fetched=True)
     elif state.head_op < checkpoint.op:
         _jump(state, checkpoint, now_ns)
 
 
 def _jump(state: ReplicaState, checkpoint: Checkpoint, now_ns: int) -> None:
-    """Follow the log of this view from the checkpoint on: it is a later part of the same log."""
+    """Restart the log at the checkpoint, which is a later position in the same view's log."""
     assert not state.is_primary, "a primary has the log of its view"
     state.status = ReplicaStatus.VIEW_CHANGE
     state.view_since_ns = now_ns
@@ -60,7 +60,10 @@ def _jump(state: ReplicaState, checkpoint: Checkpoint, now_ns: int) -> None:
 
 
 def skip(state: ReplicaState, job: InstallJob, missing_op: int) -> bool:
-    """Let a log begin at the checkpoint in hand if that holds a batch that is missing."""
+    """Restart the install at the downloaded checkpoint if it covers `missing_op`.
+
+    Return whether so.
+    """
     checkpoint = in_hand(state)
     if checkpoint is None or missing_op > checkpoint.op:
         return False
@@ -69,7 +72,7 @@ def skip(state: ReplicaState, job: InstallJob, missing_op: int) -> bool:
 
 
 def rebase(state: ReplicaState, job: InstallJob) -> None:
-    """Let a log that is far ahead begin at the checkpoint in hand, if that saves a part of it."""
+    """Base a far-ahead install on the downloaded checkpoint if that leaves less to stage."""
     checkpoint = in_hand(state)
     if checkpoint is None or job.checkpoint is not None or checkpoint.op <= job.base.op:
         return
@@ -83,7 +86,7 @@ def rebase(state: ReplicaState, job: InstallJob) -> None:
 
 
 def _begin_at(state: ReplicaState, job: InstallJob, checkpoint: Checkpoint) -> None:
-    """Nothing is to be staged: the checkpoint holds it."""
+    """Make `job` start at the checkpoint, which leaves no committed batches to stage."""
     at = checkpoint.at
     job.checkpoint, job.is_far = checkpoint, True
     job.base = job.commit = at

@@ -1,9 +1,9 @@
-"""Learners: who is to be a member takes the log first, and counts for nothing (M-8).
+"""Learners: future members that copy the log before they join, and have no vote (M-8).
 
-    wish ──> guests hear what members hear ──PrepareOk──> near enough ──> the epoch may end
+    request ──> learners get what backups get ──PrepareOk──> caught up ──> the epoch may end
 
-Source: learners of etcd and openraft. We differ: an ack of a learner is kept apart from those of
-members from the moment it arrives, so that no sum can hold both.
+Source: learners in etcd and openraft. A learner's acks are stored apart from those of members from
+the moment they arrive, so they can never count towards a quorum.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 
 
 class Wish(msgspec.Struct):
-    """A table that an operator wants. It ends with the view of the primary that was asked."""
+    """A reconfiguration that an operator has requested. It lapses when the primary's view ends."""
 
     members: tuple[Member, ...]
     format_level: int
     durable: dict[int, int]
-    """How far each learner holds the log of this view, by its number as a guest."""
+    """The durable op of each learner in this view, by guest number."""
     heard_ns: dict[int, int]
 
 
 def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
-    """Let the primary prepare for another table; False while it is to have a third (M-11)."""
+    """Start a reconfiguration on the primary. Return False if another one is in progress (M-11)."""
     assert state.is_normal
     assert state.is_primary
     level = max(level, state.table.format_level)
@@ -46,20 +46,20 @@ def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
 
 
 def forgo(state: ReplicaState, members: tuple[Member, ...]) -> None:
-    """Nobody waits for these members any more (M-12). What is ordered is decided all the same."""
+    """Cancel the request for `members`, unless its batch has been appended already (M-12)."""
     if state.wish is not None and state.wish.members == members and state.ending is None:
         state.wish, state.guests = None, ()
 
 
 def on_learned(state: ReplicaState, guest: int, message: PrepareOk, now_ns: int) -> None:
-    """A learner's disk holds our log up to some op."""
+    """Record a learner's durable position."""
     if state.wish is not None and guest in state.wish.durable:
         state.wish.durable[guest] = message.durable.op
         state.wish.heard_ns[guest] = now_ns
 
 
 def are_near(state: ReplicaState, now_ns: int) -> bool:
-    """Whether all learners answer, and miss no more than what may be undecided (M-1)."""
+    """Return whether every learner replies and is at most one window behind the head (M-1)."""
     assert state.wish is not None
     near_op = state.head_op - state.limits.window_batches
     return all(

@@ -1,14 +1,15 @@
-"""Leaving a view: a member that suspects says so; f + 1 of them move on together (V-1).
+"""Decide when to leave a view: f + 1 members must ask for it with ExitView (V-1).
 
-A member whose incoming link is broken suspects for ever. If it could leave alone, it would
-depose every primary; so it stays normal, goes on acknowledging, and only asks. Silence is
-the proof; a connection that breaks is a hint and asks at once (N-11).
+A member with a broken incoming link suspects every primary. If it could start a view change alone,
+it would depose each of them. So it stays in status normal, keeps acknowledging, and only asks. A
+member asks after the silence timeout, or at once when its connection to the primary breaks (N-11).
 
     normal --silence, or a broken connection--> ExitView(v) to all
     f + 1 ExitView(v), the own included --> view v + 1
 
-Who goes on suspecting asks again, with every heartbeat that is due. So what was asked counts for
-one silence: a view may last for months, and meanwhile each backup loses its connection once.
+A member that still suspects the primary asks again at every heartbeat interval, and a request
+expires after one silence timeout. Otherwise unrelated connection losses would add up to a quorum in
+a view that lasts for months.
 """
 
 from __future__ import annotations
@@ -25,11 +26,12 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 OPERATOR_NS: Final = 2_000_000_000
-"""So long a member goes on asking for an operator, who reaches one replica later than another."""
+"""How long a member keeps asking on an operator's behalf, who reaches replicas one after another.
+"""
 
 
 def would_leave(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
-    """Ask to leave the view; return whether enough members ask for it now."""
+    """Send ExitView to all peers. Return whether a quorum now wants to leave the view."""
     if not (state.has_vote and may_speak(state)):
         return False
     message = ExitView(epoch=state.epoch, view=state.view)
@@ -38,26 +40,26 @@ def would_leave(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
 
 
 def on_exit_view(state: ReplicaState, slot: int, message: ExitView, now_ns: int) -> bool:
-    """A member would leave a view; return whether enough of them would leave this one."""
+    """Count a member's ExitView. Return whether a quorum now wants to leave the current view."""
     if message.view != state.view or not may_speak(state):
         return False
     return _count(state, slot, now_ns)
 
 
 def _count(state: ReplicaState, slot: int, now_ns: int) -> bool:
-    """Note that a member asks now; return whether enough do."""
+    """Record a request to leave the view. Return whether a quorum has unexpired requests."""
     state.leaving[slot] = now_ns
     return sum(asks(state, one, now_ns) for one in state.leaving) >= state.quorum
 
 
 def asks(state: ReplicaState, slot: int, now_ns: int) -> bool:
-    """Whether a member would leave the view, by what it has said within one silence."""
+    """Return whether a member has asked to leave the view within the last silence timeout."""
     asked_ns = state.leaving.get(slot)
     return asked_ns is not None and asked_ns >= now_ns - state.silence_ns
 
 
 def silence_ns(state: ReplicaState) -> int:
-    """How long this backup waits for its primary.
+    """Return how long this backup waits for its primary before it asks to leave the view.
 
     Back-off applies only to a primary that may be paused (N-14). One without a connection was
     killed or is cut off. One that has asked to leave since its last heartbeat has abdicated.
@@ -70,11 +72,11 @@ def silence_ns(state: ReplicaState) -> int:
 
 
 def patience_ns(state: ReplicaState) -> int:
-    """How long this member waits for a view to begin: longer with each one that failed (V-5).
+    """Return how long to wait for a view to begin. The wait grows with each failed view (V-5).
 
-    A silence that was learned (N-13) is not doubled: after 2 s, two dead members in a row would
-    cost half a minute. What doubles is the configured one. If the view's primary is not even
-    connected it is probably dead as well, and the wait starts from the shortest timeout.
+    The configured timeout doubles, not the one lengthened by lag (N-13): starting from 2 s, two
+    dead members in a row would cost half a minute. If the view's primary is not connected, it is
+    probably dead as well, and the wait starts from the shortest timeout.
     """
     base_ns, learned_ns = state.timing.silence_ns, state.silence_ns
     if not state.is_primary and state.primary not in state.connected:
@@ -84,7 +86,9 @@ def patience_ns(state: ReplicaState) -> int:
 
 
 def _staggered(state: ReplicaState, wait_ns: int) -> int:
-    """Members wait for different times, the next primary the shortest one, so that two of them
-    do not move on at cross purposes."""
+    """Scale `wait_ns` by slot, so that members do not time out together.
+
+    The next primary is first.
+    """
     behind = (state.slot - state.view - 1) % state.member_count
     return wait_ns * (2 * state.member_count + behind) // (2 * state.member_count)

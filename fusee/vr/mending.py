@@ -1,10 +1,11 @@
-"""Batches that this disk had, and cannot read any more (H-5).
+"""Repair batches that became unreadable on this disk while the log was open (H-5).
 
-    node: reads the log again, a little at a time ──on_lost──> memory, or whoever has it ──> Rewrite
+    log scrubber ──on_lost──> a copy from memory or from a peer ──> Rewrite
 
-What has rotted since the log was opened changes nothing of what was acknowledged: a group may lose
-such a copy. But the next one to rot may be the last, so it is asked for at once.
-What was damaged when the log was opened is in the tail (`fusee.vr.tail`), and this is not.
+Such damage does not withdraw any ack, because the group tolerates the loss of one copy. But the
+next copy to fail may be the last, so the repair starts at once.
+
+Damage that was found when the log was opened is tracked in the tail instead (`fusee.vr.tail`).
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def on_lost(state: ReplicaState, batch: BatchId, ready: Ready) -> None:
-    """A durable batch cannot be read. Told again and again until it can."""
+    """Start repairing a durable batch that cannot be read. The driver repeats this until it can."""
     entry = state.tail.get(batch.op)
     if entry is None or entry.is_on_disk_only:
         if state.others:
@@ -32,7 +33,7 @@ def on_lost(state: ReplicaState, batch: BatchId, ready: Ready) -> None:
 
 
 def missed(state: ReplicaState) -> list[BatchId]:
-    """Return the batches whose bodies are to be had from others. What a checkpoint has is not."""
+    """Return the damaged batches to request from peers, except those that a checkpoint covers."""
     covered_op = state.checkpoints.own.op
     state.lost = {op: known for op, known in state.lost.items() if op > covered_op}
     damaged = [BatchId(entry.op, entry.hash) for entry in state.tail.damaged() if entry.hash]
@@ -40,12 +41,14 @@ def missed(state: ReplicaState) -> list[BatchId]:
 
 
 def is_missing(state: ReplicaState) -> bool:
-    """Whether there are such batches."""
+    """Return whether any batch of the log needs repair."""
     return bool(state.lost) or bool(state.tail.damaged())
 
 
 def is_gone(state: ReplicaState, offered_op: int) -> bool:
-    """Whether a batch has rotted that the own store lacks, and another one has: who offers a
-    checkpoint cannot give the log before it."""
+    """Return whether an unreadable batch lies between the local checkpoint and an offered one.
+
+    A peer that offers a checkpoint cannot supply the log before it, so the checkpoint is needed.
+    """
     own_op = state.checkpoints.own.op
     return any(own_op < op <= offered_op for op in state.lost)

@@ -1,13 +1,13 @@
-"""What the members of a group say to each other about the log.
+"""The messages of the replication protocol, and their encoding.
 
-Every message carries the epoch and the view it was said in; who said it comes from the
-connection, never from the message. Batches travel as their canonical bytes and prove
-themselves by their hash; what does not decode is refused by `decode` and counted by the
-transport.
+Every message carries the sender's epoch and view. The receiver identifies the sender by the
+connection, never by the message. Batches are sent as their canonical bytes and verified by their
+hash. `decode` rejects malformed bytes, and the transport counts them.
 
-Paper: Liskov and Cowling, VR Revisited (2012), figure 2 and section 4. We differ: a view
-change sends what a log holds above its commit position by identity and condition, and
-bodies are asked for one by one; there is no recovery protocol, because promises are durable.
+Paper: Liskov and Cowling, VR Revisited (2012), figure 2 and section 4. Unlike in the paper, a view
+change sends only the identity and state of each uncommitted batch, and bodies are fetched
+separately. There is no recovery protocol, because a replica saves its view and log before it relies
+on them.
 """
 
 from __future__ import annotations
@@ -22,17 +22,20 @@ from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered
 
 
 class Place(IntEnum):
-    """In what condition a replica has the body of a batch (docs/internals/replication.md)."""
+    """The state of a batch's body on one replica (docs/internals/replication.md)."""
 
     MEMORY = 0
-    """Readable, not durable, hence never acknowledged."""
+    """Readable but not durable, and therefore never acknowledged."""
     DURABLE = 1
     DAMAGED = 2
-    """Its identity is known, its body is not: perhaps acknowledged, so no nack."""
+    """The identity is known but the body is unreadable.
+
+    It may have been acked, so this is no nack.
+    """
 
 
 class Held(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One op of a log: which batch, in what condition. `prev` is empty where it is not known."""
+    """The identity and state of one batch in a log. `prev` is empty if it is unknown."""
 
     op: int
     hash: bytes
@@ -41,35 +44,38 @@ class Held(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, tag_field="type", gc=False):
-    """What all messages say first. Not `kw_only`, which would put it last: a field that a later
-    release appends to a message would then be taken for its epoch (K-4)."""
+    """The fields that every message starts with.
+
+    This struct must not be `kw_only`, which would encode these fields last. A field that a later
+    release appends to a message would then be read as the epoch (K-4).
+    """
 
     epoch: int
     view: int
 
 
 class Prepare(Message, frozen=True, tag=1):
-    """The primary's next batch, and how far it knows the group to be decided."""
+    """The primary's next batch, with its commit position."""
 
     batch: bytes
     commit: BatchId
 
 
 class PrepareOk(Message, frozen=True, tag=2):
-    """This member's disk holds everything up to `durable`. Also the answer to a heartbeat."""
+    """A backup's ack of every batch up to `durable`. It is also the reply to a heartbeat."""
 
     durable: BatchId
     head_op: int
     echo_ns: int = 0
-    """`sent_ns` of the newest heartbeat that was heard; 0 if this answers none."""
+    """`sent_ns` of the newest heartbeat received, or 0 if there was none."""
     lag_ns: int = 0
-    """How late the sender's loop wakes, but for a dozen times a minute."""
+    """The worst wake-up delay of the sender's loop, ignoring a dozen outliers per minute."""
     echo_us: int = 0
-    """What the sender's wall clock said when it heard that heartbeat; 0 where it does not tell."""
+    """The sender's wall clock when it received that heartbeat, or 0 if not reported."""
     has_room: bool = False
-    """Whether it could lead at once: its disk has room for new work, and its run store works."""
+    """Whether the sender could lead at once: its disk has free space and its run store works."""
     checkpoint: Checkpoint = Checkpoint()
-    """The newest one that the sender's superblock names (C-1, C-5)."""
+    """The checkpoint in the sender's superblock (C-1, C-5)."""
 
 
 class Commit(Message, frozen=True, tag=3):
@@ -79,44 +85,45 @@ class Commit(Message, frozen=True, tag=3):
     head_op: int
     sent_ns: int
     silence_ns: int = 0
-    """After so long without a word a member suspects this primary."""
+    """How long a backup should wait for a message before it suspects this primary."""
     acked: tuple[int, ...] = ()
-    """By slot: how far each member has acknowledged the log of this view (RM-1)."""
+    """The op that each member has acknowledged in this view, by slot (RM-1)."""
     settled_op: int = 0
-    """f + 1 members have a checkpoint of this op or of a later one (C-4)."""
+    """At least f + 1 members have a checkpoint at this op or a later one (C-4)."""
     agreed: Checkpoint = Checkpoint()
-    """A checkpoint that a quorum has named alike (C-18)."""
+    """A checkpoint that a quorum has reported with the same content id (C-18)."""
     backoff_ns: int = 0
     """The primary's back-off (N-14)."""
 
 
 class ExitView(Message, frozen=True, tag=4):
-    """The sender has not heard from the primary of `view` and would leave it (V-1)."""
+    """The sender suspects the primary of `view` and asks for a view change (V-1)."""
 
 
 class DoViewChange(Message, frozen=True, tag=5):
-    """All that the new primary must know of one log to choose the log of `view` (8.2)."""
+    """A member's report of its log, from which the primary of `view` selects the new log."""
 
     log_view: int
-    """0 for a log of an older epoch: of that nothing counts but what is decided."""
+    """The sender's log view, or 0 for a log of an older epoch, of which only committed ops count.
+    """
     vouch: BatchId
-    """Where the log of `log_view` began."""
+    """The head of the log with which `log_view` began."""
     commit: BatchId
     head_op: int
     unknown_op: int
-    """First op of which the sender cannot say whether it acknowledged it; 0 for none."""
+    """The first op that the sender may or may not have acknowledged, or 0 if there is none."""
     unknown_op_max: int
-    """Last such op."""
+    """The last such op."""
     suffix: tuple[Held, ...]
     """Every op above `commit`, in order."""
     remembered: tuple[Remembered, ...] = ()
-    """What the sender knows the other members to have said (RM-3)."""
+    """What the sender knows about the other members' earlier starts, views and acks (RM-3)."""
     clock_us: int = 0
-    """What the sender's wall clock says; 0 where it does not tell."""
+    """The sender's wall clock, or 0 if not reported."""
 
 
 class StartView(Message, frozen=True, tag=6):
-    """The log of `view`, by identity: `links` are the ops above `base`."""
+    """The primary announces the log of `view`. `links` identifies the batches above `base`."""
 
     start: BatchId
     """The head of the log with which the view began."""
@@ -126,29 +133,32 @@ class StartView(Message, frozen=True, tag=6):
 
 
 class GetView(Message, frozen=True, tag=7):
-    """Tell me the log of `view` or of a later one."""
+    """A request for the StartView of `view` or of a later view."""
 
 
 class GetBatches(Message, frozen=True, tag=8):
-    """Send these batches; one that cannot be read is not answered (H-3)."""
+    """A request for batches by identity. The receiver omits those that it cannot read (H-3)."""
 
     wanted: tuple[BatchId, ...]
 
 
 class Batches(Message, frozen=True, tag=9):
-    """Batches that were asked for by identity."""
+    """The reply to GetBatches."""
 
     batches: tuple[bytes, ...]
 
 
 class GetLog(Message, frozen=True, tag=10):
-    """Send the log of `view` behind `after`; before the view has begun, what is decided of it."""
+    """A request for the log of `view` after `after`.
+
+    During a view change, for its committed part.
+    """
 
     after: BatchId
 
 
 class LogRange(Message, frozen=True, tag=11):
-    """Batches of the log of `view`, the first one right behind `after`."""
+    """The reply to GetLog: consecutive batches of the log of `view` that follow `after`."""
 
     after: BatchId
     batches: tuple[bytes, ...]
@@ -156,30 +166,33 @@ class LogRange(Message, frozen=True, tag=11):
 
 
 class EpochBegun(Message, frozen=True, tag=12):
-    """Another epoch goes on than the one that was spoken of (M-5)."""
+    """The current epoch's member table, sent to a replica that is still in an older one (M-5)."""
 
     members: tuple[Member, ...]
     start: BatchId
-    """The batch that ended the epoch before, which is decided."""
+    """The committed batch that ended the previous epoch."""
     format_level: int = INITIAL_LEVEL
 
 
 class Reminder(Message, frozen=True, tag=13):
-    """What the sender knows the members to have said. Who is named compares it with itself."""
+    """What the sender knows about each member. The receiver checks its own row for a rollback."""
 
     remembered: tuple[Remembered, ...]
     backoff_ns: int = 0
     """The sender's back-off (N-14)."""
     head_op: int = -1
-    """The last op that the sender has ordered as the primary of `view` (H-12); -1 from others."""
+    """The sender's head if it is the primary of `view`, otherwise -1 (H-12)."""
 
 
 class Introduction(Message, frozen=True, tag=14):
-    """Which start of its directory speaks. Said to whoever has reminded this replica (RM-2)."""
+    """The reply to a Reminder.
+
+    It identifies the sender's directory and its current start (RM-2).
+    """
 
     own: Remembered
     fault: str = ""
-    """Why this replica does not speak for its member any more."""
+    """Why the sender is barred from the group, or empty if it is not."""
     readable_level: int = INITIAL_LEVEL
     """The newest format level that the sender reads (K-4)."""
     silence_ns: int = 0
@@ -187,13 +200,13 @@ class Introduction(Message, frozen=True, tag=14):
 
 
 class Offer(Message, frozen=True, tag=20):
-    """The log that was asked for is gone; this checkpoint has what was in it."""
+    """The requested part of the log is gone. The sender offers this checkpoint instead."""
 
     checkpoint: Checkpoint
 
 
 class GetManifest(Message, frozen=True, tag=21):
-    """Of which chunks does this checkpoint consist?"""
+    """A request for the list of a checkpoint's chunks."""
 
     checkpoint: Checkpoint
 
@@ -206,14 +219,14 @@ class Manifest(Message, frozen=True, tag=22):
 
 
 class GetChunk(Message, frozen=True, tag=23):
-    """Send this chunk of a checkpoint."""
+    """A request for one chunk of a checkpoint."""
 
     checkpoint: Checkpoint
     hash: bytes
 
 
 class Chunk(Message, frozen=True, tag=24):
-    """A chunk that was asked for. It proves itself by its hash."""
+    """The reply to GetChunk. The receiver identifies and verifies the chunk by its hash."""
 
     data: bytes
 
@@ -238,7 +251,7 @@ AnyMessage = (
 )
 
 NOTHING = BatchId(0, NO_HASH)
-"""The identity of what lies before the first batch."""
+"""The head of an empty log."""
 
 encode = msgspec.msgpack.Encoder().encode
 """Return the bytes of a message."""
@@ -246,11 +259,11 @@ _decode = msgspec.msgpack.Decoder(AnyMessage).decode
 
 
 class BadMessage(ValueError):
-    """Foreign bytes are no message."""
+    """The received bytes are not a valid protocol message."""
 
 
 def decode(data: bytes | memoryview) -> AnyMessage:
-    """Return the message whose bytes these are. Raises `BadMessage`."""
+    """Decode a message. Raises `BadMessage` if the bytes are malformed."""
     try:
         return _decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:

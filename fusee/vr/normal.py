@@ -1,9 +1,9 @@
-"""Normal case of Viewstamped Replication: prepare, prepare_ok, commit.
+"""Normal operation on the primary: propose batches, count acks and commit.
 
-One primary orders batches; every member makes them durable and says how far; a batch is
-committed once a quorum holds it durably in the current view. The primary need not be in
-that quorum, so its own slow disk does not slow the group. A group of one is the same
-protocol with a quorum of one: its own disk is the quorum.
+The primary orders batches. Every member writes them and reports its durable position. A batch is
+committed once a quorum holds it durably in the current view. The primary need not be in that
+quorum, so a slow disk on the primary does not slow the group. A group of one runs the same
+protocol, with its own disk as the quorum.
 
     groups -> on_groups --Prepare--> peers        (shipped first, N-1)
                   |
@@ -12,8 +12,8 @@ protocol with a quorum of one: its own disk is the quorum.
 Each handler takes the state and one input, and returns what it decided. None of them blocks,
 writes or reads a clock. Handlers leave the state valid even when they refuse their input.
 
-Paper: Liskov and Cowling, VR Revisited (2012), section 4.1. We differ in one thing: a
-member acknowledges how far it is durable, not single operations.
+Paper: Liskov and Cowling, VR Revisited (2012), section 4.1. Unlike in the paper, a member
+acknowledges a durable prefix of the log, not single operations.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ def on_groups(
     now_us: int,
     kind: int = DATA,
 ) -> Batch:
-    """The primary orders the next batch. The driver respects the window before it calls.
+    """Build the next batch and make it the head. The caller must check the window first.
 
-    The driver ships the batch to the peers first and submits its own write second (N-1).
+    The driver sends the batch to the peers before it submits the local write (N-1).
     """
     assert op == state.head_op + 1, "ops are dense"
     assert state.status is ReplicaStatus.NORMAL, "only a normal primary proposes (G-4)"
     assert state.slot == state.view % state.member_count, "only the primary of a view proposes"
-    # TM-1: a clock that is behind holds the time of the group flat.
+    # Group time never decreases. It stands still while the clock is behind (TM-1).
     ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us
     batch = build_batch(
         state.group_id,
@@ -75,25 +75,25 @@ def on_groups(
 
 
 def on_written(state: ReplicaState, op: OpNumber) -> bool:
-    """The own disk holds everything up to `op`; return whether the commit position moved."""
+    """Record that the local disk holds the log up to `op`. Return whether the commit advanced."""
     durable = state.durable
     assert op <= state.head_op, "the disk holds a batch that was never appended"
     assert op == durable[state.slot] + 1, "writes complete in order, each once (S-3)"
     durable[state.slot] = op
-    # Rule N-2: commit is the q-th largest durable op of this view's members.
+    # The commit position is the highest op that a quorum holds durably in this view (N-2).
     decided = op if state.quorum == 1 else quorum_op(durable.values(), state.quorum)
     if decided <= state.commit_op:
         return False
-    assert decided <= state.head_op, "a quorum holds what its primary never ordered"
+    assert decided <= state.head_op, "a quorum acked an op that was never proposed"
     state.commit_op = decided
     return True
 
 
-# ---------------------------------------------------------------- a group: the primary
+# ---------------------------------------------------------------- the primary of a group
 
 
 def can_propose(state: ReplicaState) -> bool:
-    """Whether the primary may order another batch now (G-4, N-7, N-8, SD-1, M-2, TM-1)."""
+    """Return whether the primary may propose another batch now (G-4, N-7, N-8, SD-1, M-2, TM-1)."""
     return (
         state.status is ReplicaStatus.NORMAL
         and state.is_primary
@@ -106,7 +106,10 @@ def can_propose(state: ReplicaState) -> bool:
 
 
 def _knows_the_time(state: ReplicaState) -> bool:
-    """TM-1: the next batch must not be older than an inherited head, which may be damaged."""
+    """Return whether the head's timestamp is known. The next batch must not be older (TM-1).
+
+    It is unknown while a head inherited from an earlier view is damaged.
+    """
     head = state.tail.get(state.head_op)
     return head is None or head.batch is not None or head.is_on_disk_only
 
@@ -118,7 +121,7 @@ def propose(
     ready: Ready,
     kind: int = DATA,
 ) -> Batch:
-    """Order the next batch of a group: shipped to the others first, written second (N-1)."""
+    """Append the next batch, send a Prepare to the peers, then submit the local write (N-1)."""
     assert can_propose(state)
     batch = on_groups(state, OpNumber(state.head_op + 1), sections, now_us, kind)
     writing.append(state, batch)
@@ -130,7 +133,7 @@ def propose(
 
 
 def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: int) -> None:
-    """A member's disk holds our log up to some op, or it has answered a heartbeat."""
+    """Handle a backup's or a learner's ack, which may also be the reply to a heartbeat."""
     if message.view != state.view or not (state.is_normal and state.is_primary):
         return
     count_ack(state, slot, message.durable)
@@ -143,18 +146,18 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
     state.lags_ns[slot] = message.lag_ns
     clocks.on_answer(state, slot, message, now_ns)
     (state.roomy.add if message.has_room else state.roomy.discard)(slot)
-    # When the heartbeat was sent that it answers: a late answer proves nothing about now.
+    # Record when the heartbeat was sent, not when the reply came: a late reply proves nothing new.
     state.heard_ns[slot] = max(message.echo_ns, state.heard_ns.get(slot, state.view_since_ns))
 
 
 def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
-    """Check an ack of the current view against the own log, and commit what a quorum holds.
+    """Check an ack of the current view against the local log, and commit what a quorum holds.
 
-    The replica must be the primary, in status normal. A guest's ack counts for nothing (M-8).
+    The replica must be the primary, in status normal. A guest's ack does not count (M-8).
     """
     mine = state.tail.hash_at(durable.op)
     if durable.op > state.head_op or (mine is not None and mine != durable.hash):
-        raise Diverged(durable.op, f"member {slot} has made another batch of this view durable")
+        raise Diverged(durable.op, f"member {slot} acknowledged a different batch in this view")
     if slot < state.member_count and durable.op > state.durable.get(slot, 0):
         state.durable[slot] = OpNumber(durable.op)
         if durable.op > state.commit_op:
@@ -162,7 +165,9 @@ def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
 
 
 def after_write(state: ReplicaState, ready: Ready, *, has_moved: bool) -> None:
-    """A write has ended: say what is durable now, or count it, and write on."""
+    """After a write, commit (on the primary) or acknowledge (on a backup), then start the next
+    write.
+    """
     if has_moved and state.status is ReplicaStatus.NORMAL:
         if state.is_primary:
             decide(state)

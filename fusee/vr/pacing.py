@@ -1,8 +1,8 @@
-"""A large answer is not sent again while it may still be on its way (H-6).
+"""Avoid resending a large reply while the first copy may still be in transit (H-6).
 
-Who lacks batches or chunks asks again every few milliseconds: it cannot know how much is coming.
-Who answers knows. Without this a link that takes longer for one answer fills with its copies, and
-nothing new gets through, not even a heartbeat.
+A replica that lacks batches or chunks repeats its request every few milliseconds, because it cannot
+know how large the reply is. The sender knows, so the sender limits the rate. Otherwise a slow link
+would fill up with copies of one reply, and not even a heartbeat would get through.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 LARGE_BYTES = 64 * KIB
 BYTE_NS = 1_000
-"""What a byte takes on a link of 1 MB/s. A slower one is found out by the answers that repeat."""
+"""The time to send one byte at 1 MB/s. Each repetition doubles it, to adapt to slower links."""
 SLOWER_MAX = 8
 REMEMBERED_MAX = 16
-"""Of so many answers to one member: more than it asks for at once."""
+"""How many replies are tracked per peer. This is more than a peer requests at once."""
 
 
 def may_send(state: ReplicaState, slot: int, message: AnyMessage, now_ns: int) -> bool:
-    """Whether a message is to be sent; then it counts as on its way."""
+    """Return whether to send a message. If it is a large reply, record it as in transit."""
     if not isinstance(message, (LogRange, Batches, Chunk)):
         return True
     parts = (message.data,) if isinstance(message, Chunk) else message.batches
@@ -46,5 +46,5 @@ def may_send(state: ReplicaState, slot: int, message: AnyMessage, now_ns: int) -
 
 
 def on_connected(state: ReplicaState, slot: int) -> None:
-    """What was on its way has ended with the last connection."""
+    """Forget the replies sent to `slot`. They were lost with the previous connection."""
     state.answered.pop(slot, None)

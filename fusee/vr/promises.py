@@ -1,8 +1,8 @@
-"""Promises of the superblock: asked for, under way, kept.
+"""Save the view and the log view in the superblock, and tell whether they are durable yet.
 
-A message that shows a view leaves only once the view is durable (G-1), one that vouches for
-a log only once its log view is (G-2). One update is under way at a time; what changed
-meanwhile is the next one.
+They are a replica's promises to its peers. A message may carry a view only once that view is
+durable (G-1), and may make claims about a log only once its log view is durable (G-2). One
+superblock update runs at a time. Changes made in the meantime go into the next update.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def save(state: ReplicaState, ready: Ready) -> None:
-    """Have what is promised now made durable, and a doubt with it (R-5)."""
+    """Start a superblock update unless one is running. It includes any uncertain ops (R-5)."""
     if not state.is_saving:
         state.is_saving = True
         state.has_more_to_save = False
@@ -34,10 +34,10 @@ def save(state: ReplicaState, ready: Ready) -> None:
 
 
 def on_saved(state: ReplicaState, saved: Save, ready: Ready) -> bool:
-    """The superblock holds `saved`; return whether that is all that is promised now."""
+    """Finish a superblock update. Return whether it has the current view and log view."""
     assert state.is_saving
-    assert saved.view >= state.saved_view, "a promise went back (J3)"
-    assert saved.log_view >= state.saved_log_view, "a promise went back (J3)"
+    assert saved.view >= state.saved_view, "a saved view decreased (J3)"
+    assert saved.log_view >= state.saved_log_view, "a saved view decreased (J3)"
     state.is_saving = False
     state.saved_view, state.saved_log_view = saved.view, saved.log_view
     if saved.is_barred:
@@ -49,10 +49,10 @@ def on_saved(state: ReplicaState, saved: Save, ready: Ready) -> bool:
 
 
 def may_speak(state: ReplicaState) -> bool:
-    """Whether messages of the current view may leave (G-1)."""
+    """Return whether the current view is durable, so that messages may carry it (G-1)."""
     return state.saved_view == state.view
 
 
 def may_vouch(state: ReplicaState) -> bool:
-    """Whether messages that rest on the log of the current log view may leave (G-2)."""
+    """Return whether view and log view are durable, so that messages may describe the log (G-2)."""
     return state.saved_view == state.view and state.saved_log_view == state.log_view

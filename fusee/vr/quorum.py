@@ -1,7 +1,7 @@
-"""How many is enough. Commit, view change and nack quorums of groups of 1, 3 and 5.
+"""Quorum sizes for groups of 1, 3 and 5 members.
 
-f = (N - 1) / 2; commit quorum = view change quorum = nack quorum = f + 1. Even sizes are
-never configured: replacing a member is one batch that removes and adds.
+With f = (N - 1) / 2, the commit, view change and nack quorums are all f + 1. A group never has an
+even size, because a single batch both removes the old member and adds its replacement.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ def quorum_size(members: int) -> int:
 def quorum_op(durable_ops: Collection[OpNumber], quorum: int) -> OpNumber:
     """Return the highest op that at least `quorum` members hold durably (rule N-2).
 
-    The primary's own disk is one entry like any other: its slowness must not slow the group.
+    The primary's disk counts like any other, so that a slow primary disk does not slow the group.
     """
     if len(durable_ops) < quorum:
         return OpNumber(0)

@@ -1,15 +1,14 @@
-"""Reads that a deposed primary cannot answer: each is confirmed by a quorum (Q-1).
+"""Confirm each read with a quorum, so that a deposed primary cannot give stale answers (Q-1).
 
-    ask -> heartbeat -> q - 1 answers to one that was sent after -> all of then is decided -> yes
+    read -> heartbeat -> a quorum replies -> every batch proposed before the read commits -> answer
 
-A primary that was paused, or cut off, may have been replaced without knowing. So it answers
-from its state only once enough members have followed it *after* the question came: what
-counts is when the heartbeat was sent that they answer, not when the answer arrives (Q-2).
-One heartbeat serves all that wait. A refusal is a read, too: "there is no such run" rests on
-the whole state.
+A primary that was paused or partitioned may have been replaced without knowing it. So it answers
+only after a quorum has replied to a heartbeat that was sent *after* the read arrived. The time of
+the reply does not matter (Q-2). One heartbeat serves all waiting reads. A refusal such as "there is
+no such run" is a read too, because it depends on the current state.
 
-Source: Ongaro (2014), section 6.4. We differ: sequence numbers are the send times that
-heartbeats carry anyway.
+Source: Ongaro (2014), section 6.4. Instead of sequence numbers, Fusee uses the send times that
+heartbeats already carry.
 """
 
 from __future__ import annotations
@@ -27,18 +26,18 @@ if TYPE_CHECKING:
 
 
 class Read(msgspec.Struct, frozen=True, gc=False):
-    """A question that waits. `token` is the asker's own."""
+    """A read that waits for confirmation. The caller chooses `token` to identify it."""
 
     token: int
     asked_ns: int
     head_op: int
-    """What the answer rests on: everything ordered when it was asked, decided or not."""
+    """The head when the read arrived. The answer may depend on it, so it must commit first."""
 
 
 def ask(state: ReplicaState, token: int, now_ns: int, ready: Ready) -> bool:
-    """Let a read wait for its confirmation; False if this replica does not lead.
+    """Queue a read for confirmation. Return False if this replica is not an active primary.
 
-    A change of role forgets what waits: whoever asked is to ask the new primary.
+    A view change drops the queued reads. Their callers must ask the new primary.
     """
     if not (state.is_normal and state.is_primary) or state.is_abdicated:
         return False
@@ -50,21 +49,23 @@ def ask(state: ReplicaState, token: int, now_ns: int, ready: Ready) -> bool:
 
 
 def quorum_ns(state: ReplicaState) -> int:
-    """Return when the newest heartbeat was sent that a quorum, this member included, has heard."""
+    """Return the send time of the newest heartbeat that a quorum (counting the primary) got."""
     if state.quorum == 1:
-        return FOREVER_NS  # Nobody else can lead.
+        return FOREVER_NS  # A group of one has no other primary.
     heard = sorted(state.heard_ns.get(slot, state.view_since_ns) for slot in state.others)
     return heard[-(state.quorum - 1)]
 
 
 def is_followed(state: ReplicaState) -> bool:
-    """Whether a quorum has answered in this view. Before that `quorum_ns` is only a hope: the
-    reports that made this member the primary may be of any age."""
+    """Return whether a quorum has replied in this view.
+
+    Until then `quorum_ns` is only an assumption: the reports that elected this primary may be old.
+    """
     return len(state.heard_ns) + 1 >= state.quorum
 
 
 def confirm(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Confirm what a quorum has followed since it was asked, and is decided; then ask on."""
+    """Release the reads that are now confirmed and committed. Send a heartbeat for the others."""
     if not state.reads:
         return
     followed_ns = quorum_ns(state)

@@ -1,8 +1,11 @@
-"""What the driver owes a replica, and the outcome of which it must report.
+"""The output of a replica: messages to send, and duties for the driver to run.
 
-Handlers fill in a Ready. Nothing in it waits for anything else in it: a message that rests
-on a promise is only put here once the promise is durable (G-1, G-2). So the driver sends
-first and writes second, which ships a batch before the local flush (N-1).
+A duty is a disk operation. The driver reports its completion to the `Replica` method that the
+duty's docstring names.
+
+Handlers fill in a `Ready`. No item in it has to wait for another: a message that depends on a
+superblock update is added only after that update is durable (G-1, G-2). So the driver can send
+first and write second, which ships a batch before the local flush (N-1).
 """
 
 from __future__ import annotations
@@ -17,21 +20,21 @@ from fusee.vr.table import Table
 
 
 class Save(msgspec.Struct, frozen=True):
-    """Make this the superblock's promise; then `on_saved`. One is under way at a time."""
+    """Write these fields to the superblock, then call `on_saved`. Only one runs at a time."""
 
     view: int
     log_view: int
     vouch: BatchId
     unknown: Unknown | None
     table: Table = Table()
-    """Of the epoch; written if that is a later one than the superblock has."""
+    """The member table. It is written if its epoch is later than the superblock's."""
     remembered: tuple[Remembered, ...] = ()
     is_barred: bool = False
-    """This directory must never speak for its member again (L-5)."""
+    """Whether this directory must never act as a member again (L-5)."""
 
 
 class Write(msgspec.Struct, frozen=True):
-    """Append batches to the log; then `on_written`. One write is under way at a time (S-3)."""
+    """Append batches to the log, then call `on_written`. Only one runs at a time (S-3)."""
 
     batches: tuple[Batch, ...]
     log_gen: int
@@ -39,28 +42,28 @@ class Write(msgspec.Struct, frozen=True):
 
 
 class Stage(msgspec.Struct, frozen=True):
-    """Lay decided batches beside the log, in a bracket that is not in force; then `on_staged`.
+    """Write committed batches into an open bracket, then call `on_staged`. The log is unchanged.
 
-    They follow `after`; where that is `base` a bracket begins, and an older one is void. One is
-    under way at a time.
+    The batches follow `after`. If `after` is `base`, a new bracket starts and any older open
+    bracket is abandoned. Only one `Stage` runs at a time.
     """
 
     base: BatchId
     after: BatchId
     batches: tuple[Batch, ...]
     head: BatchId
-    """Identity of the last one."""
+    """The identity of the last batch."""
 
 
 class Install(msgspec.Struct, frozen=True):
-    """Replace the log above `base` in one bracket (I-1); then `on_installed`.
+    """Atomically replace the log above `base` with one bracket, then call `on_installed` (I-1).
 
-    The bracket holds what was staged up to `staged`, which is `base` where nothing was, and
-    then `batches`.
+    The bracket holds the batches staged up to `staged`, followed by `batches`. If nothing was
+    staged, `staged` is `base`.
 
-    With a `checkpoint` that is `base`, and the own log does not reach there. Then one write of the
-    superblock lets the log begin there and names the store that was built (C-6); until that is
-    durable the old log and the old store are in force.
+    If `checkpoint` is set, `base` is its batch, and the local log ends before it. One superblock
+    write then makes the log start there and selects the downloaded store (C-6). The old log and the
+    old store stay current until that write is durable.
     """
 
     view: int
@@ -73,19 +76,18 @@ class Install(msgspec.Struct, frozen=True):
 
 
 class Rewrite(msgspec.Struct, frozen=True):
-    """Put the body of a damaged batch back; then `on_rewritten`."""
+    """Write a good copy of a damaged batch, then call `on_rewritten`."""
 
     batch: Batch
     log_gen: int
 
 
 class Keep(msgspec.Struct, frozen=True):
-    """Let the superblock name a checkpoint, and the log begin at `floor_op` or before; then
-    `on_kept`. One is under way at a time.
+    """Record a checkpoint in the superblock and trim the log, then call `on_kept`.
 
-    Segments that hold nothing above `floor_op` are let go of, once the superblock says so; fewer
-    with `is_awaited`. With `is_fetched` it names the store that was built, too; the log goes on as
-    it is.
+    Segments that hold nothing above `floor_op` are released after the superblock write. With
+    `is_awaited`, more of them are kept for a lagging peer. With `is_fetched`, the superblock also
+    selects the downloaded store, and the log continues unchanged. Only one `Keep` runs at a time.
     """
 
     checkpoint: Checkpoint
@@ -95,31 +97,37 @@ class Keep(msgspec.Struct, frozen=True):
 
 
 Duty = Save | Write | Stage | Install | Rewrite | Keep
-"""What changes the disk."""
+"""An operation that changes the disk."""
 
 
 class ReadLog(msgspec.Struct, frozen=True):
-    """Read what a member has asked for and memory no longer keeps; then `on_read`.
+    """Read committed batches from disk for the peer `to`, then call `on_read`.
 
-    All of it is decided. What cannot be read is left out: silence is no answer (H-3).
+    The driver omits any batch that it cannot read. The peer gets no negative reply (H-3).
     """
 
     to: int
     after: BatchId | None
-    """Batches behind this one, up to `until_op` or as many as fit a message."""
+    """Read the batches after this one, up to `until_op` or until a message is full."""
     until_op: int = 0
     wanted: tuple[BatchId, ...] = ()
-    """These batches, by identity."""
+    """If `after` is None, read these batches."""
 
 
 class Ready(msgspec.Struct):
-    """Duties. The driver does each once, in any order but messages before writes."""
+    """The work that one input has produced.
+
+    The driver does each item once, messages before writes.
+    """
 
     is_routine: bool = False
-    """The input took the short path (N-16): nothing but `messages` and `write` is owed, and only
-    the head, the durable positions and the commit position have moved."""
+    """Whether the input took the short path (N-16).
+
+    Then only `messages` and `write` are set, and only the head, the durable positions and the
+    commit position have moved.
+    """
     messages: list[tuple[int, AnyMessage]] = []
-    """Slot, message. Those for one member arrive in order or not at all."""
+    """Pairs of recipient slot and message. Messages to one peer may be lost, but not reordered."""
     save: Save | None = None
     write: Write | None = None
     stage: Stage | None = None
@@ -128,19 +136,18 @@ class Ready(msgspec.Struct):
     rewrites: list[Rewrite] = []
     reads: list[ReadLog] = []
     store: list[StoreDuty] = []
-    """For the run store, in this order; the outcomes come through `on_store`."""
+    """Duties for the run store, to run in order. Their results go to `on_store`."""
     confirmed: list[int] = []
-    """Tokens of reads that may be answered from the state as it is now."""
+    """Tokens of the reads that may now be answered from the current state."""
     persist_view: bool = False
     """Save view, log view and vouch in the superblock before anything else."""
     has_new_role: bool = False
-    """The replica leads now, or follows, or neither."""
+    """Whether the replica has started or stopped being a primary or a backup."""
     fault: str = ""
-    """Why this directory must not speak for its member any more, which it knows by now: the driver
-    stops the replica for good (L-5)."""
+    """Why this directory is barred from the group. If set, the driver stops the replica (L-5)."""
 
     @property
     def duties(self) -> list[Duty]:
-        """What changes the disk, in the order in which it is to take effect."""
+        """The disk operations, in the order in which they must take effect."""
         one_each = (self.save, self.write, self.stage, self.install, self.keep)
         return [duty for duty in one_each if duty is not None] + self.rewrites

@@ -1,13 +1,16 @@
-"""What members remember of each other, so that none comes back as less than it was (L-5).
+"""Detect a replica whose directory was rolled back to an older copy (L-5).
 
-    acks, reports, starts ──> remembered ──Reminder, DoViewChange──> whom it is about
-                                  │                                     │ falls short: it stops
-                                  └── superblock, with each update      └─Introduction──> others
+    acks, reports, starts ──> remembered by peers ──Reminder, DoViewChange──> the member checks
+                                   │                                    │ behind: it stops
+                                   └── saved in the superblock          └─Introduction──> peers
 
-A directory that was set back to an older copy is sound in itself: only others can know better.
-What they remember are lower bounds, each learned from the member itself, so whoever is sound
-accounts for all of them at any time, in whatever order messages come. It judges itself, for it
-alone knows what it cannot read (S-11, H-2); others only leave out a report that denies too much.
+A restored directory is consistent in itself, so only its peers can notice that it has forgotten
+something. Each peer remembers the member's latest start, view and ack. These are lower bounds
+learned from the member itself, so a healthy member always satisfies them, in whatever order
+messages arrive.
+
+The member checks itself, because only it knows which batches it cannot read (S-11, H-2). Its peers
+only ignore a report that denies a known ack.
 
 Source: Alagappan et al., Protocol-Aware Recovery (FAST '18), on promises that must not regress.
 """
@@ -34,14 +37,14 @@ if TYPE_CHECKING:
 
 
 class SetBack(Exception):
-    """This replica has said more than its directory knows of. It must not speak any more."""
+    """This replica's directory lacks a start, view or ack that its peers remember. It must stop."""
 
 
-# ---------------------------------------------------------------- what is remembered
+# ---------------------------------------------------------------- remembering peers
 
 
 def gather(state: ReplicaState) -> None:
-    """Note how far each member has acknowledged the view that goes on (RM-1)."""
+    """Add each member's latest ack in the current view to `state.remembered` (RM-1)."""
     if not state.is_normal:
         return
     for row in state.table.members:
@@ -58,7 +61,10 @@ def _acked_op(state: ReplicaState, slot: int) -> int:
 
 
 def _note(state: ReplicaState, new: Remembered) -> bool:
-    """Remember the most of both; return whether the member has started again since."""
+    """Merge `new` into the member's row, keeping the later values.
+
+    Return whether it has restarted.
+    """
     known = state.remembered.get(new.incarnation) or Remembered(new.incarnation)
     is_later = new.boot > known.boot
     if is_later:
@@ -72,19 +78,22 @@ def _note(state: ReplicaState, new: Remembered) -> bool:
 
 
 def forget_others(state: ReplicaState) -> None:
-    """Another table of members is in force: remember those that are in it."""
-    state.acked = ()  # Its slots are those of the last table.
+    """Drop what is known about replicas that are not in the new member table."""
+    state.acked = ()  # It is indexed by the slots of the previous table.
     members = {row.incarnation for row in state.table.members}
     state.remembered = {of: row for of, row in state.remembered.items() if of in members}
     state.faults = {of: fault for of, fault in state.faults.items() if of in members}
     state.announced = {of: said for of, said in state.announced.items() if of in members}
 
 
-# ---------------------------------------------------------------- judging oneself
+# ---------------------------------------------------------------- checking this replica
 
 
 def hear(state: ReplicaState, rows: Iterable[Remembered]) -> None:
-    """Take over what another member remembers. Raises `SetBack` if this one falls short of it."""
+    """Merge the rows that a peer remembers.
+
+    Raises `SetBack` if this replica is behind its own row.
+    """
     members = {row.incarnation for row in state.table.members}
     for row in rows:
         if row.incarnation == state.incarnation:
@@ -94,45 +103,53 @@ def hear(state: ReplicaState, rows: Iterable[Remembered]) -> None:
 
 
 def _judge(state: ReplicaState, said: Remembered) -> None:
-    """RM-2: what was heard of this member before must be known to its directory."""
+    """Raise `SetBack` unless this directory has the start, view and ack that a peer remembers
+    (RM-2).
+    """
     if said.boot > state.boot or not _had_life(state, said):
         raise SetBack(
-            f"start {said.boot} of another copy of it was heard, and this is start {state.boot}"
+            f"its peers saw start {said.boot} of another copy, and this is start {state.boot}"
         )
     if said.view > state.view:
-        raise SetBack(f"it went on to view {said.view}, and its directory knows of {state.view}")
+        raise SetBack(f"it had entered view {said.view}, but its directory has view {state.view}")
     _judge_log(state, said.log_view, said.op)
 
 
 def _had_life(state: ReplicaState, said: Remembered) -> bool:
-    """Whether a start that was heard was one of this directory, if it still knows."""
+    """Return whether the remembered start was one of this directory, or is too old to check."""
     place = len(state.lives) - 1 - (state.boot - said.boot)
     return place < 0 or said.life in (b"", state.lives[place])
 
 
 def _judge_log(state: ReplicaState, log_view: int, op: int) -> None:
-    # What it cannot read, or is in doubt about, it does not deny.
+    # Damaged and uncertain ops count as present: the replica does not deny having acked them.
     if (log_view, op) > (state.log_view, max(state.head_op, state.unknown_op_max)):
         raise SetBack(
-            f"it acknowledged batch {op} in view {log_view}, and its directory ends with batch"
+            f"it acknowledged batch {op} in view {log_view}, but its directory ends with batch"
             f" {state.head_op} of view {state.log_view}"
         )
 
 
 def hear_acked(state: ReplicaState, acked: tuple[int, ...]) -> None:
-    """The primary says how far each member has acknowledged this view. Raises `SetBack`."""
+    """Record the acks in a heartbeat.
+
+    Raises `SetBack` if this replica's log ends before its own.
+    """
     state.acked = acked
     if state.slot < len(acked):
         _judge_log(state, state.view, acked[state.slot])
 
 
 def resign(state: ReplicaState, fault: SetBack) -> Ready:
-    """Tell the others why, and be silent. Once the superblock knows it too, the replica ends."""
+    """Bar this replica and send the reason to its peers.
+
+    It stops once the superblock records that.
+    """
     state.status = ReplicaStatus.BARRED
     state.fault = (
-        f"this directory is behind what its member has said: {fault}. It was set back to an older"
-        " copy, or is one. Unless the replica runs elsewhere, start it on an empty directory, and"
-        " run `fusee cluster replace`"
+        f"this directory is older than the replica's last known state: {fault}. It was set back to"
+        " an older copy, or is a copy of another directory. Unless the replica is running"
+        " elsewhere, start it on an empty directory and run `fusee cluster replace`"
     )
     state.has_more_to_save = True
     message = _introduction(state, state.fault)
@@ -141,18 +158,20 @@ def resign(state: ReplicaState, fault: SetBack) -> Ready:
     return ready
 
 
-# ---------------------------------------------------------------- telling others
+# ---------------------------------------------------------------- reminders and introductions
 
 
 def on_connected(state: ReplicaState, slot: int, ready: Ready) -> None:
-    """Perhaps this is another process than before: what it acknowledges and reports counts again
-    once it has accounted for what is remembered of it (RM-2)."""
+    """Send a Reminder on a new connection, since the peer may have restarted.
+
+    The peer's acks and reports are ignored until it has checked itself and replied (RM-2).
+    """
     state.strangers.add(slot)
     remind(state, [slot], ready)
 
 
 def remind(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
-    """Tell others what this replica remembers, of them and of everybody."""
+    """Send everything that this replica remembers about all members to `slots`."""
     gather(state)
     rows = tuple(state.remembered.values())
     tells_head = state.table.format_level >= FormatLevel.PRIMARY_HEAD
@@ -162,9 +181,10 @@ def remind(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
 
 
 def on_reminder(state: ReplicaState, slot: int, message: Reminder, ready: Ready) -> None:
-    """Somebody says what it remembers. Only who accounts for it introduces itself (RM-2).
+    """Check this replica against a Reminder, and introduce it only if the check passes (RM-2).
 
-    Otherwise an old copy, started beside its member, would depose it by being the later start.
+    Otherwise an old copy that is started while the real replica runs would look like a later start,
+    and the real replica would be barred.
     """
     hear(state, message.remembered)
     backoff.adopt(state, message.backoff_ns)
@@ -173,10 +193,10 @@ def on_reminder(state: ReplicaState, slot: int, message: Reminder, ready: Ready)
 
 
 def _limit_doubt(state: ReplicaState, message: Reminder, ready: Ready) -> None:
-    """No earlier process of this member has acknowledged more than the primary had ordered (H-12).
+    """Drop uncertain ops above the primary's head: this member cannot have acked them (H-12).
 
-    A heartbeat names the head too, but may be older than the last ack. A Reminder is not: it is
-    made for a connection to this process.
+    A heartbeat carries the head too, but may be older than the last ack of an earlier process. A
+    Reminder cannot be, because it is made for a connection to this process.
     """
     unknown, head_op = state.unknown, message.head_op
     if unknown is None or not 0 <= head_op < unknown.last_op:
@@ -206,7 +226,7 @@ def _introduction(state: ReplicaState, fault: str) -> Introduction:
 
 
 def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready: Ready) -> None:
-    """A member has accounted for what was remembered of it, or has ended for good."""
+    """Handle an Introduction: the peer has passed its rollback check, or is barred."""
     own = message.own
     if not message.fault:
         state.strangers.discard(slot)
@@ -218,17 +238,18 @@ def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready
     state.faults.pop(own.incarnation, None)
     announcements.on_introduction(state, message)
     if _note(state, own):
-        # Once a start, so that an older copy is known even if this replica starts again, too.
+        # Save once per start of the peer, so that a rollback is detected even if this replica
+        # restarts.
         state.has_more_to_save = True
         gather(state)
         save(state, ready)
 
 
-# ---------------------------------------------------------------- choosing a log
+# ---------------------------------------------------------------- view change
 
 
 def on_report(state: ReplicaState, slot: int, message: DoViewChange) -> None:
-    """A member reports for a view: it has left those before, and says what it remembers."""
+    """Check and merge the rows in a DoViewChange, and remember that its sender is in that view."""
     hear(state, message.remembered)
     if slot != state.slot and slot < len(state.table.members):
         incarnation = state.table.members[slot].incarnation
@@ -236,12 +257,12 @@ def on_report(state: ReplicaState, slot: int, message: DoViewChange) -> None:
 
 
 def believed(state: ReplicaState) -> dict[int, DoViewChange]:
-    """Return the reports that deny nothing their members are known to have acknowledged (RM-3)."""
+    """Return the reports that do not deny any ack known from their senders (RM-3)."""
     denying: set[int] = set()
     for row in state.table.members:
         said, change = state.remembered.get(row.incarnation), state.changes.get(row.slot)
         if said is None or change is None or said.epoch != state.epoch:
-            continue  # Log views of two epochs do not compare.
+            continue  # Log views of different epochs are not comparable.
         known_op = max(change.head_op, change.unknown_op_max)
         if (change.log_view, known_op) < (said.log_view, said.op):
             denying.add(row.slot)

@@ -1,11 +1,11 @@
-"""One member of a group: which sub-protocol an input belongs to. Decides nothing itself.
+"""The entry point of the protocol: `Replica` dispatches each input to a sub-protocol.
 
-Every method takes one input and the time, and returns what is owed. The driver reports the
-outcome of each duty by the method named in `fusee.vr.ready`; a failed one stops the replica
-(S-8), which has no method for that.
+Every method takes one input and the current time, and returns a `Ready` with the resulting work.
+The driver reports each completed duty to the method named in `fusee.vr.ready`. There is no method
+for a failed duty, because the driver then stops the replica (S-8).
 
-An input ends with `look`, which asks every sub-protocol whether it has work now. While the
-replica is steady, the inputs of the normal case skip that (`fusee.vr.steady`).
+An input ends with `look`, which lets every sub-protocol do its pending work. While the replica is
+steady, the inputs of normal operation skip that step (`fusee.vr.steady`).
 """
 
 from __future__ import annotations
@@ -73,15 +73,16 @@ if TYPE_CHECKING:
 
 _DEAF = ReplicaStatus.RECOVERING, ReplicaStatus.BARRED
 _OF_ANYBODY = Reminder | Introduction
-"""What is true of a member's directory, whatever epoch or view it is said in."""
+"""Messages about a replica's directory. They are valid in any epoch and view."""
 _OF_GUESTS = (
     PrepareOk | GetView | GetLog | LogRange | GetBatches | Batches | CheckpointMessage | _OF_ANYBODY
 )
-"""What is heard of who is no member: questions, answers to ours, and how far a learner is."""
+"""Messages accepted from a guest: requests, replies to this replica's requests, and learner acks.
+"""
 
 
 class Replica:
-    """A state and its inputs."""
+    """The protocol state machine of one replica, with one method for each kind of input."""
 
     __slots__ = ("state",)
 
@@ -89,73 +90,76 @@ class Replica:
         self.state = state
 
     def on_recovered(self, now_ns: int) -> Ready:
-        """The log has been read."""
+        """Start the protocol after the log has been read from disk."""
         ready = Ready()
         on_member_recovered(self.state, now_ns, ready)
         return self.look(ready, now_ns)
 
-    # ------------------------------------------------------------ outcomes of duties
+    # ------------------------------------------------------------ completed duties
 
     def on_saved(self, saved: Save, now_ns: int) -> Ready:
-        """The superblock holds what was asked for."""
+        """Handle a completed `Save`: the superblock is durable."""
         ready = Ready()
         if on_saved(self.state, saved, ready):
             installing.on_promised(self.state, now_ns, ready)
         return self.look(ready, now_ns)
 
     def on_written(self, written: Write, now_ns: int) -> Ready:
-        """Batches are durable."""
+        """Handle a completed `Write`: its batches are durable."""
         state = self.state
         ready = Ready(is_routine=state.is_steady)
         normal.after_write(state, ready, has_moved=writing.on_completed(state, written))
         return ready if state.is_steady else self.look(ready, now_ns)
 
     def on_rewritten(self, rewritten: Rewrite, now_ns: int) -> Ready:
-        """A damaged batch is durable again."""
+        """Handle a completed `Rewrite`: a damaged batch is durable again."""
         ready = Ready()
         has_moved = writing.on_rewritten(self.state, rewritten.batch, rewritten.log_gen)
         normal.after_write(self.state, ready, has_moved=has_moved)
         return self.look(ready, now_ns)
 
     def on_installed(self, installed: Install, now_ns: int) -> Ready:
-        """A bracket is durable."""
+        """Handle a completed `Install`: the new log is durable."""
         ready = Ready()
         installing.on_installed(self.state, installed, ready)
         return self.look(ready, now_ns)
 
     def on_staged(self, stage: Stage, now_ns: int) -> Ready:
-        """Decided batches lie beside the log."""
+        """Handle a completed `Stage`: its batches are in the open bracket."""
         ready = Ready()
         staging.on_staged(self.state, stage, now_ns)
         return self.look(ready, now_ns)
 
     def on_read(self, read: ReadLog, batches: Sequence[Batch], now_ns: int) -> Ready:
-        """The disk has been read for another member."""
+        """Handle a completed `ReadLog`: send the batches to the peer that requested them."""
         ready = Ready()
         catch_up.on_read(self.state, read, batches, ready)
         return self.look(ready, now_ns)
 
     def on_kept(self, kept: Keep, now_ns: int) -> Ready:
-        """The superblock names a checkpoint, and the log begins later."""
+        """Handle a completed `Keep`: the checkpoint is recorded and the log is trimmed."""
         ready = Ready()
         checkpoints.on_kept(self.state, kept, ready)
         return self.look(ready, now_ns)
 
     def on_store(self, outcome: StoreOutcome, now_ns: int) -> Ready:
-        """The run store has come to a mark, or has done what was asked of it."""
+        """Handle a result or a notification from the run store."""
         ready = Ready()
         checkpointing.on_store(self.state, outcome, ready)
         return self.look(ready, now_ns)
 
     def on_lost(self, batch: BatchId, now_ns: int) -> Ready:
-        """A batch that was durable cannot be read any more; call again while that is so (H-5)."""
+        """Repair a durable batch that has become unreadable.
+
+        Call again until it is readable (H-5).
+        """
         ready = Ready()
         if self.state.status not in _DEAF:
             mending.on_lost(self.state, batch, ready)
         return self.look(ready, now_ns)
 
     def on_done(self, duty: Duty, now_ns: int) -> Ready:
-        """A duty is done, whichever it was."""
+        """Handle a completed duty of any type."""
         match duty:
             case Write():
                 return self.on_written(duty, now_ns)
@@ -178,36 +182,38 @@ class Replica:
         return normal.can_propose(self.state)
 
     def propose(self, sections: Sequence[tuple[int, bytes]], now_us: int) -> tuple[Batch, Ready]:
-        """Order the next batch."""
+        """Append the next batch and replicate it. Requires `can_propose`."""
         ready = Ready(is_routine=self.state.is_steady)
         batch = normal.propose(self.state, sections, now_us, ready)
         return batch, ready
 
     def mark(self, now_us: int) -> tuple[Batch, Ready]:
-        """Order a batch at which every run store makes a checkpoint (C-1)."""
+        """Propose a batch at which every run store makes a checkpoint (C-1)."""
         ready = Ready()
         batch = normal.propose(self.state, (), now_us, ready, BatchKind.CHECKPOINT_MARK)
         return batch, ready
 
     def wish(self, members: tuple[Member, ...], level: int = 0) -> bool:
-        """Have other members, if this replica leads and nobody else wants others (M-11).
+        """Request a new member table. Return False on a backup, or if another request is open
+        (M-11).
 
-        With a `level` above the group's, raise the format level to that (K-4). It is done when
-        the table of the state has the members and the level. The wish ends with the view.
+        A `level` above the group's also raises the format level (K-4). The request is complete when
+        `state.table` has these members and this level. It lapses when the view ends.
         """
         state = self.state
         return state.is_normal and state.is_primary and learning.wish(state, members, level)
 
     def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
-        """Wish for these members no more, unless the group decides about them already."""
+        """Cancel the request for `members`, unless its batch has been proposed already."""
         learning.forgo(self.state, members)
         return self.look(Ready(), now_ns)
 
     def give_up(self, batch: Undecided) -> bool:
-        """Let a log end before a batch that nobody can decide about; an operator says so (V-14).
+        """On an operator's request, let the next view's log end before an unrecoverable batch
+        (V-14).
 
-        Noted until a view begins, and of no effect where the choice is not open at this very
-        batch. False if no view change is under way.
+        The request lasts until a view begins. It has an effect only if log selection is undecided
+        at exactly this batch. Return False if no view change is in progress.
         """
         if self.state.status is not ReplicaStatus.VIEW_CHANGE:
             return False
@@ -219,12 +225,12 @@ class Replica:
         return epochs.may_end(self.state, now_ns)
 
     def end_epoch(self, now_us: int) -> tuple[Batch, Ready]:
-        """Order the batch that brings the members that were wished for."""
+        """Propose the batch that ends the epoch and holds the requested member table."""
         ready = Ready()
         return epochs.end(self.state, now_us, ready), ready
 
     def hand_over(self, slot: int, now_ns: int) -> Ready:
-        """Let another member lead (SD-4): the next view that is its own, if this one leads."""
+        """If this replica is the primary, enter the next view that `slot` leads (SD-4)."""
         ready = Ready()
         state = self.state
         if state.is_normal and state.is_primary and slot != state.slot:
@@ -233,23 +239,24 @@ class Replica:
         return self.look(ready, now_ns)
 
     def read(self, token: int, now_ns: int) -> Ready | None:
-        """Ask whether what this replica knows is still so; None if it does not lead.
+        """Ask a quorum to confirm that this replica is still the primary. Return None if it is not.
 
-        The token is in `Ready.confirmed` of this or a later input, or the role changes.
+        `token` appears in `Ready.confirmed` of this or a later input, unless the role changes
+        first.
         """
         ready = Ready()
         return self.look(ready, now_ns) if reads.ask(self.state, token, now_ns, ready) else None
 
-    # ------------------------------------------------------------ the others, and time
+    # ------------------------------------------------------------ peers and timers
 
     def on_tick(self, now_ns: int, late_ns: int = 0) -> Ready:
-        """Time has passed. `late_ns` is how much later than meant this is called."""
+        """Handle a timer tick. `late_ns` is how much later than scheduled the call is."""
         ready = Ready()
         deadlines.on_tick(self.state, now_ns, late_ns, ready)
         return self.look(ready, now_ns)
 
     def on_connected(self, slot: int, now_ns: int) -> Ready:
-        """Somebody can be spoken to, perhaps another process than before (RM-2)."""
+        """Handle a new connection. The peer may have restarted since the last one (RM-2)."""
         ready = Ready()
         self.state.connected.add(slot)
         if self.state.status not in _DEAF:
@@ -259,7 +266,10 @@ class Replica:
         return self.look(ready, now_ns)
 
     def on_disconnected(self, slot: int, now_ns: int) -> Ready:
-        """A connection has ended: a hint that its member is dead (N-11)."""
+        """Handle a lost connection.
+
+        If it was to the primary, ask to leave the view at once (N-11).
+        """
         self.state.connected.discard(slot)
         return self._suspect(slot, now_ns)
 
@@ -272,12 +282,12 @@ class Replica:
         return self.look(ready, now_ns)
 
     def suspect(self, now_ns: int) -> Ready:
-        """An operator takes the primary for dead, and tells others so, who may hear it later."""
+        """Ask to leave the view for an operator, and keep asking while they contact the others."""
         self.state.suspect_until_ns = now_ns + leaving.OPERATOR_NS
         return self._suspect(self.state.primary, now_ns)
 
     def on_message(self, slot: int, message: AnyMessage, now_ns: int) -> Ready:
-        """A member of this group has said something."""
+        """Handle a message from the peer in `slot`."""
         state = self.state
         if state.is_steady and message.view == state.view and message.epoch == state.epoch:
             ready = Ready(is_routine=True)
@@ -290,7 +300,7 @@ class Replica:
         return self._on_other_message(slot, message, now_ns)
 
     def _is_plain_ack(self, slot: int, message: PrepareOk) -> bool:
-        """Return whether an ack tells this primary nothing new but how far its sender's disk is."""
+        """Return whether the only new information in an ack is its sender's durable position."""
         state = self.state
         return (
             0 < message.echo_ns <= state.heard_ns.get(slot, 0)
@@ -309,7 +319,7 @@ class Replica:
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
             return self.look(ready, now_ns)
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
-            return ready  # M-8: it has no say.
+            return ready  # A guest has no vote (M-8).
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
             remembering.remind(state, [slot], ready)
             return ready
@@ -322,21 +332,21 @@ class Replica:
         return self.look(ready, now_ns)
 
     def _is_ahead(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
-        """Hear of a later view (V-2); return whether the message is still to be handled.
+        """React to a message of a later view. Return whether to dispatch it as well (V-2).
 
-        Never jump to normal, and never touch the log: only the log of that view will do.
+        This never changes the log or enters status normal. Both need the log of that view.
         """
         state = self.state
         if isinstance(message, DoViewChange):
             return True
         if isinstance(message, StartView | ExitView):
-            # Who asks to leave a view is in it. Without this a member that missed the view
-            # would never help to leave it, though its primary is gone.
+            # A sender of ExitView is in that view, so enter it too. Otherwise a member that missed
+            # the view could never help to leave it after its primary has failed.
             view_change.enter(state, message.view, now_ns, ready)
             return True
         if isinstance(message, GetBatches | Batches | CheckpointMessage | _OF_ANYBODY):
-            return True  # Bodies prove themselves.
-        # A heartbeat always: who still fetches the log of an old view uses up every turn to ask.
+            return True  # These do not depend on the view.
+        # Heartbeats bypass the rate limit, which a replica that fetches an old view's log uses up.
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
             installing.ask_view(state, slot, message.view, ready)
         return False
@@ -374,7 +384,7 @@ class Replica:
             case Offer() | GetManifest() | Manifest() | GetChunk() | Chunk():
                 checkpointing.on_message(state, slot, message, ready)
             case EpochBegun():
-                pass  # This replica has learned of it meanwhile.
+                pass  # This replica is in that epoch already.
 
     def _on_exit_view(self, slot: int, message: ExitView, now_ns: int, ready: Ready) -> None:
         state = self.state
@@ -402,5 +412,5 @@ class Replica:
             ]
         for _, message in ready.messages:
             is_question = isinstance(message, GetView)
-            assert is_question or message.view <= self.state.saved_view, "G-1: not durable yet"
+            assert is_question or message.view <= self.state.saved_view, "unsaved view (G-1)"
         return ready

@@ -1,9 +1,9 @@
-"""Coming back after a stop: which view a replica may lead.
+"""Choose a replica's status and view after a restart.
 
-Rule R-1: a restarted primary never leads its stored view again; it may lead a later one,
-because entries that its quorum committed may be missing from its own disk. A group of one
-has no such quorum but keeps the rule, and keeps the order: the new view is on disk before
-the replica is normal, so no batch of a forgotten view can ever be on its log (G-4).
+A restarted primary never leads its stored view again, only a later one (R-1). Batches that its
+quorum committed may be missing from its own disk. A group of one cannot lose batches that way, but
+follows the same rule and the same order: it saves the new view before it enters status normal, so
+its log never holds a batch of an unsaved view (G-4).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def on_recovered(state: ReplicaState, ready: Ready) -> None:
-    """The log of a lone replica has been read to its end, and the end is certain."""
+    """Move a standalone replica to the next view, after its log has been read to a certain end."""
     assert state.status is ReplicaStatus.RECOVERING
     assert state.member_count == 1, "a larger group changes views by quorum"
     state.view = View(state.view + 1)
@@ -31,7 +31,7 @@ def on_recovered(state: ReplicaState, ready: Ready) -> None:
 
 
 def on_view_persisted(state: ReplicaState) -> None:
-    """The superblock vouches for the new view: the replica may lead it."""
+    """Enter status normal, now that the new view is in the superblock."""
     assert state.status is ReplicaStatus.RECOVERING
     assert state.log_view == state.view
     state.status = ReplicaStatus.NORMAL
@@ -39,10 +39,11 @@ def on_view_persisted(state: ReplicaState) -> None:
 
 
 def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """The log of a member of a larger group has been read; its end may be in doubt.
+    """Resume a group member after its log has been read. The end of the log may be uncertain.
 
-    R-3: a backup that comes back in its view needs nobody's word, what it acknowledged was
-    durable. A primary moves on (R-1), and whoever had left its view before goes on leaving it.
+    A backup resumes its view without asking its peers, because everything it acknowledged was
+    durable (R-3). A primary moves to the next view (R-1). A replica that stopped during a view
+    change continues that view change.
     """
     assert state.status is ReplicaStatus.RECOVERING
     state.view_since_ns = now_ns

@@ -1,7 +1,7 @@
-"""The state of one replica and what must always be true of it.
+"""The state of one replica, and its invariants.
 
-Handlers of the sub-protocols change this one Struct and nothing else; `check` states the
-invariants. It runs with every full look, and in the simulator after every input.
+The sub-protocols change `ReplicaState` and nothing else. `check` asserts the invariants. It runs in
+every `Replica.look`, and in the simulator after every input.
 """
 
 from __future__ import annotations
@@ -31,27 +31,30 @@ MS = 1_000_000
 
 
 class ReplicaStatus(Enum):
-    """What a replica may do; see docs/internals/replication.md for the statuses of a group."""
+    """The protocol status of a replica; see docs/internals/replication.md."""
 
     RECOVERING = "recovering"
-    """The log is read, but the view it may lead is not on disk yet."""
+    """The log has been read, but the view to resume in is not saved yet."""
     NORMAL = "normal"
     VIEW_CHANGE = "view_change"
     BARRED = "barred"
-    """Its directory is behind what its member has said: it is silent, and about to end (L-5)."""
+    """The directory was rolled back.
+
+    The replica ignores all messages and is about to stop (L-5).
+    """
 
 
 class Timing(msgspec.Struct, frozen=True):
-    """How long a replica waits for others; docs/internals/replication.md explains the defaults."""
+    """The protocol's timeouts. docs/internals/replication.md explains the defaults."""
 
     heartbeat_ns: int = 10 * MS
     """The shortest time between heartbeats and between repeated messages of a view change."""
     silence_ns: int = 1000 * MS
-    """A backup that hears nothing for so long would leave the view."""
+    """A backup that hears nothing from its primary for this long asks to leave the view."""
     quorum_ns: int = 2000 * MS // 3
-    """A primary that hears no quorum for so long stops acting; shorter than the silence (SD-1)."""
+    """A primary without a quorum for this long stops acting. Shorter than `silence_ns` (SD-1)."""
     retry_ns: int = 20 * MS
-    """What was asked for is asked for again, of another member."""
+    """After this long, an unanswered request is repeated to another member."""
     silence_max_ns: int = 60_000 * MS
     """Back-off lengthens the silence timeout up to this (N-14)."""
     backoff_decay_ns: int = 300_000 * MS
@@ -59,44 +62,44 @@ class Timing(msgspec.Struct, frozen=True):
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """Bounds of the undecided window."""
+    """Limits on the number of uncommitted, unwritten and cached batches."""
 
     window_batches: int = WINDOW_BATCHES_MAX
-    """The primary is at most so far ahead of what is decided (N-7)."""
+    """The most batches by which the primary's head may lead its commit position (N-7)."""
     lag_batches: int = 256
-    """The primary is at most so far ahead of its own disk (N-8)."""
+    """The most batches by which the primary's head may lead its own disk (N-8)."""
     kept_batches: int = 1024
-    """So many decided batches stay in memory for members that are late, ..."""
+    """How many committed batches stay in memory for lagging members."""
     kept_bytes: int = STOP_STEPS_BYTES
-    """... unless they are larger than that."""
+    """Committed batches are dropped sooner if the tail exceeds this size."""
 
 
 class Staged(msgspec.Struct, frozen=True):
-    """Decided batches that lie beside the log: those behind `base`, up to `head`."""
+    """The range of committed batches in the open bracket: after `base`, up to `head`."""
 
     base: BatchId
     head: BatchId
 
 
 class InstallJob(msgspec.Struct):
-    """The log that a view begins with, on its way to this replica."""
+    """The progress of installing a new view's log on this replica."""
 
     view: int
     start: BatchId
     commit: BatchId
     base: BatchId
-    """Up to here the own log is that log, and durable."""
+    """Up to this batch, the local log is durable and identical to the new one."""
     links: list[BatchId]
-    """The ops above `base`; of a log that is far ahead, those above `commit`."""
+    """The batches above `base`, or above `commit` if `is_far` is set."""
     bodies: dict[BatchId, Batch]
-    """Those of `links` that the own log does not hold, as far as they have come."""
+    """The batches of `links` that have been fetched because the local log lacks them."""
     is_far: bool = False
-    """What is decided above `base` is staged first."""
+    """Whether the committed batches above `base` must be staged first."""
     checkpoint: Checkpoint | None = None
-    """It is `base`, and its store is built: the log begins there (C-6)."""
+    """A downloaded checkpoint at `base`, where the new log starts (C-6)."""
     is_submitted: bool = False
     is_installed: bool = False
-    """The own log is this one; what is missing is only that the superblock says so."""
+    """Whether the new log is current. Only the log view remains to be saved."""
 
     @property
     def is_under_way(self) -> bool:
@@ -105,7 +108,10 @@ class InstallJob(msgspec.Struct):
 
 
 class ReplicaState(msgspec.Struct):
-    """One replica. `durable` maps a slot to the op its member holds durably in this view."""
+    """The protocol state of one replica.
+
+    `durable` maps each slot to its durable op in this view.
+    """
 
     group_id: bytes
     slot: int
@@ -121,32 +127,33 @@ class ReplicaState(msgspec.Struct):
     durable: dict[int, OpNumber]
     quorum: int = 0
     is_steady: bool = False
-    """The normal case may take the short path. Clear it when you make other work pending (N-16)."""
+    """Whether inputs may take the short path. Clear it when you make other work pending (N-16)."""
 
-    # A group of more than one. Promises: what is on disk, and what is on its way there.
+    # The remaining fields serve groups of more than one. First, the state of the superblock.
     saved_view: int = 0
     saved_log_view: int = 0
     is_saving: bool = False
     has_more_to_save: bool = False
-    """Beside the views something has changed that the next update is not to wait for."""
+    """Whether something other than the views has changed and needs another superblock update."""
     vouch: BatchId = NOTHING
-    """Where the log of `log_view` began."""
+    """The head of the log with which `log_view` began."""
     unknown: Unknown | None = None
     unknown_op_max: int = 0
 
-    # Who the members are.
+    # Membership.
     incarnation: bytes = b""
-    """Of the own directory: the slot is that of the member which has it (M-10)."""
+    """The ID of this replica's directory, which determines its slot in the table (M-10)."""
     table: Table = Table()
     was_member: bool = True
-    """Who has no vote and was a member once has been replaced; else it is a learner."""
+    """For a replica without a vote: True if it was replaced, False if it is a learner."""
     ending: Table | None = None
-    """What the last batch of the epoch brings, once it is in the own log, decided or not."""
+    """The next member table, once the batch that ends the epoch is in the log, committed or not."""
     wish: Wish | None = None
-    """The table that this primary was asked for, and how far its learners are."""
+    """The reconfiguration requested from this primary, with the progress of its learners."""
     guests: tuple[Member, ...] = ()
-    """Who hears what members hear, and has no say: learners, and the members of the last epoch
-    until this one has begun here."""
+    """Peers that get the same messages as members but have no vote: learners, and replaced members
+    until the first view of this epoch has begun here.
+    """
 
     readable_level: int = NEWEST_LEVEL
     """The newest format level that this process reads. The group's is in `table` (K-4)."""
@@ -155,21 +162,21 @@ class ReplicaState(msgspec.Struct):
     connected: set[int] = set()
     """The slots to which there is a connection."""
 
-    # What members are known to have said (RM-1).
+    # Rollback detection (RM-1).
     boot: int = 0
-    """Which start of the own directory this is."""
+    """How many times this directory has been started."""
     lives: tuple[bytes, ...] = ()
-    """What was drawn for its last starts, this one last."""
+    """The random IDs of its most recent starts, ending with the current one."""
     remembered: dict[bytes, Remembered] = {}
-    """By incarnation, without what was acknowledged in the view that goes on."""
+    """What is known of each peer, by incarnation. Acks of the current view are added on demand."""
     acked: tuple[int, ...] = ()
-    """On a backup: that, by slot, as the primary tells it."""
+    """On a backup, each member's ack in the current view, by slot, from the last heartbeat."""
     strangers: set[int] = set()
-    """Who is connected anew and has not introduced itself yet (RM-2)."""
+    """Peers that have connected but have not sent an Introduction yet (RM-2)."""
     fault: str = ""
     """Why this replica is barred."""
     faults: dict[bytes, str] = {}
-    """Who has said that it does not speak for its member any more, and why."""
+    """The reasons that barred peers have reported, by incarnation."""
 
     # The log.
     tail: LogTail = msgspec.field(default_factory=LogTail)
@@ -177,101 +184,112 @@ class ReplicaState(msgspec.Struct):
     """Changes whenever the log is replaced, so that late completions are recognised (S-4)."""
     writing: BatchId | None = None
     unwritten_op: int = 0
-    """First op that no write was submitted for; entries above it are in memory only."""
+    """The first op for which no write has been submitted. Later entries are in memory only."""
     early: dict[int, Batch] = {}
-    """Batches that came before the one they follow."""
+    """Batches that arrived before their predecessors, by op."""
     rewriting: set[int] = set()
     lost: dict[int, bytes] = {}
-    """Op -> hash of batches that have rotted since the log was opened; others have them (H-5)."""
+    """Hashes, by op, of batches that became unreadable since the log was opened (H-5)."""
     repaired: int = 0
-    """So many damaged batches and copies of the superblock are whole again in this life."""
+    """How many damaged batches and superblock copies this process has repaired."""
 
     checkpoints: Checkpoints = msgspec.field(default_factory=Checkpoints)
 
-    # The view change. All of it belongs to exactly one view (VOL-1).
+    # The view change. Votes and reports are valid for one view only (VOL-1).
     leaving: dict[int, int] = {}
     """When members last asked to leave the current view."""
     suspect_until_ns: int = 0
-    """Until then this member would leave the view though its primary is heard."""
+    """Until this time the replica asks to leave the view, even if its primary is responsive."""
     changes: dict[int, DoViewChange] = {}
     undecided: Undecided | None = None
-    """Where the log of a view was open that this replica was to lead; None once one begins."""
+    """The batch that blocked log selection in a view that this replica was to lead, if any."""
     opinions: dict[int, Opinion] = {}
-    """What members had said of that batch."""
+    """The state of that batch on each member."""
     given_up: Undecided | None = None
-    """What an operator has given up, until a view begins, here or elsewhere (V-14)."""
+    """The batch that an operator has abandoned.
+
+    Cleared when a view begins on any replica (V-14).
+    """
     heard_log_view: int = 0
-    """The newest one that a report of this epoch has named."""
+    """The newest log view in any report of this epoch."""
     job: InstallJob | None = None
     staged: Staged | None = None
-    """What is staged stays so over views: it is decided (I-6)."""
+    """The staged range. It is committed, so it stays valid across views (I-6)."""
     is_staging: bool = False
     view_since_ns: int = 0
     views_failed: int = 0
-    """Views in a row that this member left before they had begun here."""
+    """How many consecutive views this replica left before they had begun here."""
     reported_view: int = 0
-    """View for which this log was reported at least once."""
+    """The last view for which this replica has sent a DoViewChange."""
 
-    # Who was heard when.
+    # Heartbeats and timers.
     heard_ns: dict[int, int] = {}
     quorum_until_ns: int = 0
-    """The primary may act until then: a quorum had heard it (SD-1)."""
+    """When the primary's right to act expires, based on the last reply of a quorum (SD-1)."""
     overslept_ns: int = 0
-    """By so much this primary has woken late since a quorum was heard."""
+    """The total delay of this primary's ticks since a quorum last replied."""
     echo_ns: int = 0
-    """`sent_ns` of the newest heartbeat that this backup heard."""
+    """`sent_ns` of the newest heartbeat that this backup received."""
     echo_us: int = 0
-    """What its wall clock said then."""
+    """The backup's wall clock at that moment."""
     told_op: int = -1
-    """So much is committed, by the heartbeats heard since this process began; -1 before the first.
-    A backup that has just come back may hold far less. For operators: nothing is decided by it."""
+    """The highest commit position in any heartbeat since this process started, or -1 before the
+    first. A backup that has just restarted may hold far less. It is used only for status output.
+    """
     has_lost_right: bool = False
-    """At its last tick this primary had no right to act. It may still order batches."""
+    """Whether the right to act had expired at the last tick.
+
+    The primary may still propose batches.
+    """
     is_abdicated: bool = False
     beat_ns: int = 0
-    """When this replica last spoke on its own account. Heartbeats for reads do not count: at its
-    own a primary also asks for repairs and judges the silence, however many reads there are."""
+    """When the periodic work last ran.
+
+    Heartbeats for reads do not update it, so that a busy primary still requests repairs and adjusts
+    the silence timeout.
+    """
     announced_op: int = -1
     """The commit position in this primary's last heartbeat; -1 if a member may have missed it."""
     may_ask_ns: int = 0
-    """Nothing is asked of others before that."""
+    """The earliest time of the next request to a peer."""
     asked_count: int = 0
     answered: dict[int, dict[object, tuple[int, int]]] = {}
-    """The last large answers to each member: until when they may be on their way (H-6), and how
-    many times slower than usual that takes its link to be."""
+    """Recent large replies to each peer: until when each may be in transit, and the factor by which
+    the link is assumed to be slower than 1 MB/s (H-6).
+    """
     reads: list[Any] = []
     """`fusee.vr.reads.Read`s that wait for a quorum, the oldest first."""
     barrier_op: int = 0
-    """Reads and refusals wait until so much is decided (8.6)."""
+    """The head that this primary inherited. Reads and refusals wait until it is committed."""
 
     timing: Timing = Timing()
     limits: Limits = Limits()
 
-    # How long members wait for each other.
+    # Adaptive timeouts, and readiness to lead.
     silence_ns: int = 0
     """The configured silence timeout, lengthened by lag (N-13) but not by back-off."""
     quorum_ns: int = 0
     """How long a quorum's answer gives the primary the right to act (N-15)."""
     backoff: Backoff = msgspec.field(default_factory=Backoff)
     lag_ns: int = 0
-    """How late this member's loop wakes, but for a dozen times a minute."""
+    """The worst wake-up delay of this replica's loop, ignoring a dozen outliers per minute."""
     lags_ns: dict[int, int] = {}
-    """The same of the others, as the primary hears it."""
+    """On the primary, the same value for each backup."""
 
     is_full: bool = False
-    """The own disk has no room for new work."""
+    """Whether the local disk has no room for new work."""
     is_store_stuck: bool = False
-    """New work would wait for the own run store, which gets nowhere."""
+    """Whether the local run store is far behind and makes no progress, so new work would wait."""
     roomy: set[int] = set()
-    """Others who could lead at once, by their last word to this primary (GN-10)."""
+    """The backups whose last ack said that they could lead at once (GN-10)."""
 
-    # What time it is (TM-2). A clock is what it said at time 0 of the own monotonic clock.
+    # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None
-    """The own wall clock; None before the driver looked."""
+    """The local wall clock, or None until the driver has read it."""
     clocks_us: dict[int, int] = {}
-    """Those of others, as they have told this primary in this view."""
+    """The wall clocks that other members have reported to this primary in this view."""
     time_bounds: TimeBounds = UNBOUNDED
-    """What the others' clocks make of the time."""
+    """The bounds that those clocks put on group time."""
 
     def __post_init__(self) -> None:
         """Derive the quorum once: it is read on every commit."""
@@ -291,7 +309,7 @@ class ReplicaState(msgspec.Struct):
 
     @property
     def is_normal(self) -> bool:
-        """Whether the log is durably that of the view, and the view goes on."""
+        """Whether the status is normal: the view has begun here and its log is installed."""
         return self.status is ReplicaStatus.NORMAL
 
     @property
@@ -304,7 +322,7 @@ class ReplicaState(msgspec.Struct):
 
     @property
     def listeners(self) -> list[int]:
-        """Whom this replica speaks to: the other members, and guests."""
+        """Slots of all recipients of broadcasts: the other members and the guests."""
         slots = self.others
         for guest in self.guests:
             slots.append(guest.slot)
@@ -322,16 +340,19 @@ class ReplicaState(msgspec.Struct):
 
     @property
     def whole_op(self) -> int:
-        """The op up to which all is decided, and durable here: so far the store may be (C-2)."""
+        """The last op that is both committed and durable here.
+
+        The store may apply up to it (C-2).
+        """
         return min(self.commit_op, self.durable[self.slot])
 
     @property
     def commit(self) -> BatchId:
-        """Identity of the last batch known to be decided."""
+        """Identity of the last batch known to be committed."""
         return self.tail.id_at(self.commit_op)
 
     def take_head(self) -> None:
-        """Let the head be that of the tail, after entries were added or replaced."""
+        """Copy the head from the tail, after entries were added or replaced."""
         head = self.tail.head
         self.head_op, self.head_hash = OpNumber(head.op), BatchHash(head.hash)
         last = self.tail.get(head.op)
@@ -339,7 +360,7 @@ class ReplicaState(msgspec.Struct):
             self.head_ts_us = max(self.head_ts_us, last.batch.ts_us)
 
     def check(self) -> None:
-        """Assert what is believed about this state; a wrong belief must stop the replica."""
+        """Assert the invariants. A violation is a bug and must stop the replica."""
         assert self.log_view <= self.view, "a log cannot be of a view not yet entered"
         assert self.durable[self.slot] <= self.head_op, "durable beyond what was appended"
         assert self.commit_op <= self.head_op, "committed beyond what was appended"
@@ -349,8 +370,8 @@ class ReplicaState(msgspec.Struct):
             self._check_group()
 
     def _check_group(self) -> None:
-        assert self.saved_view <= self.view, "the disk has promised a view not yet entered"
-        assert self.tail.head_op == self.head_op, "the tail is not the log's"
+        assert self.saved_view <= self.view, "the saved view is ahead of the current view"
+        assert self.tail.head_op == self.head_op, "the tail's head differs from the log's head"
         if self.status is ReplicaStatus.NORMAL:
             assert self.saved_log_view == self.view, "normal before the log view is durable (G-4)"
             assert self.job is None, "normal while a log is being installed"

@@ -1,7 +1,7 @@
-"""What a replica tells operators about itself and its group.
+"""The status that a replica reports to operators about itself and its group.
 
-Numbers and short words only, so that every surface (the command line, JSON, metrics) shows the
-same. Ages are milliseconds before `at_us`; None is "never".
+It holds only numbers and short words, so that the command line, JSON output and metrics all show
+the same values. Ages are in milliseconds before `at_us`, and None means "never".
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from fusee.base.format_levels import INITIAL_LEVEL
 
 
 class Condition(StrEnum):
-    """What a replica does now."""
+    """The state of a replica, as shown to operators."""
 
     RECOVERING = "recovering"
     """Its log is being read."""
     NORMAL = "normal"
     VIEW_CHANGE = "view_change"
     SYNCING = "syncing"
-    """It is far behind and takes over the log of the others."""
+    """It is far behind and is copying the log from its peers."""
     LEARNER = "learner"
-    """It takes the log of a group that is to decide whether it is a member."""
+    """It is copying the log in order to become a member."""
     BARRED = "barred"
-    """Another directory has taken its slot, or the others know that it was set back (L-5)."""
+    """Another directory has taken its slot, or its own directory was rolled back (L-5)."""
     STOPPED = "stopped"
 
 
@@ -33,20 +33,20 @@ class Cause(StrEnum):
     """Why a view ended, as far as this replica knows."""
 
     STARTED = "started"
-    """This replica came back."""
+    """This replica started or restarted."""
     SILENCE = "silence"
-    """Nothing was heard of the primary for too long."""
+    """The primary was silent for too long."""
     CONNECTION_LOST = "connection_lost"
     NO_QUORUM = "no_quorum"
-    """This replica led, and too few others answered."""
+    """This replica was the primary, and too few backups replied."""
     HANDOVER = "handover"
-    """This replica led, and let another one lead."""
+    """This replica was the primary, and handed over to another."""
     OPERATOR = "operator"
-    """Somebody had this replica ask to leave the view."""
+    """An operator made this replica ask to leave the view."""
     DECISION = "decision"
-    """An operator gave up a batch that nobody could decide about."""
+    """An operator abandoned a batch that blocked the view change."""
     OTHERS = "others"
-    """Other replicas went on to a later view."""
+    """Other replicas moved to a later view."""
 
 
 class PeerStatus(msgspec.Struct, frozen=True):
@@ -55,30 +55,30 @@ class PeerStatus(msgspec.Struct, frozen=True):
     slot: int
     is_connected: bool
     heard_ms: float | None
-    """How long ago it said something."""
+    """The time since its last message."""
     acked_op: int | None
-    """How far its disk holds the log of this view. Only the primary is told."""
+    """Its durable op in this view. Only the primary knows it."""
     lag: int | None
     """How many batches that is behind the primary's head."""
     lag_bytes: int | None = None
-    """How many bytes those are; None also where they are no longer in memory."""
+    """The size of those batches. None also if they are no longer in memory."""
     lag_ms: float | None = None
-    """Age of the oldest of them; 0 where there is none."""
+    """The age of the oldest of those batches, or 0 if there is none."""
     fault: str = ""
-    """Why it does not speak for its member any more, in its own words (L-5)."""
+    """The reason that it reported for being barred (L-5)."""
     clock_ms: float | None = None
-    """How far its wall clock is ahead of the middle one of the group. Only the primary is told."""
+    """How far its wall clock is ahead of the group's median. Only the primary knows it."""
     echo_ms: float | None = None
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
     name: str = ""
 
     def has_acked(self, head_op: int) -> bool:
-        """Whether it has said in this view how far its disk is; else its lag is the whole log."""
+        """Return whether it has sent an ack in this view. If not, `lag` is the whole log."""
         return bool(self.acked_op) or head_op == 0
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
-    """One replica at one moment."""
+    """A snapshot of one replica's status."""
 
     slot: int
     at_us: int
@@ -87,12 +87,12 @@ class NodeStatus(msgspec.Struct, frozen=True):
     view: int
     log_view: int
     view_since_us: int
-    """When the last view began that this replica was normal in; 0 for none."""
+    """When this replica last began a view in status normal, or 0 if it never has."""
     condition: Condition
     is_leading: bool
-    """It leads, and everything that it inherited is committed."""
+    """Whether it is the primary and every batch that it inherited is committed."""
     is_abdicated: bool
-    """It is the primary and has no quorum: nothing is ordered, nothing new begins."""
+    """Whether it is a primary without a quorum, which proposes no batches and starts no work."""
     is_repairing: bool
     """Damaged batches of its log are being replaced."""
     primary: int
@@ -101,42 +101,43 @@ class NodeStatus(msgspec.Struct, frozen=True):
     durable_op: int
     commit_op: int
     silence_ms: float
-    """A backup that hears nothing for so long suspects its primary."""
+    """A backup that hears nothing for this long suspects its primary."""
     quorum_ms: float
-    """A primary that hears no quorum for so long stops acting."""
+    """A primary without a quorum for this long stops acting."""
     loop_lag_ms: float
-    """How late the node's thread wakes at most, but for a dozen times a minute."""
+    """The worst wake-up delay of the node thread, ignoring a dozen outliers per minute."""
     peers: tuple[PeerStatus, ...]
     stopped: str = ""
-    """Why it has stopped for good."""
+    """Why the replica has stopped permanently, if it has."""
     primary_heard_ms: float | None = None
-    """How long ago a backup heard that its view goes on; None before the first time."""
+    """On a backup, the time since it last heard from its primary. None before the first message."""
     told_op: int | None = None
-    """How far the group has committed, by the word of its primaries; `commit_op` is how much of
-    that this replica holds. None while no heartbeat was heard since this process began."""
+    """The group's commit position according to heartbeats, or None if this process has received
+    none. `commit_op` is the part of it that this replica holds.
+    """
     clock_ms: float | None = None
-    """How far the own wall clock is ahead of the middle one; None where this is no primary."""
+    """How far the local wall clock is ahead of the group's median. None except on the primary."""
     is_full: bool = False
     """Its disk has no room for new work."""
     repaired: int = 0
-    """So many damaged batches and copies of the superblock are whole again in this life."""
+    """How many damaged batches and superblock copies this process has repaired."""
     repaired_at_us: int = 0
-    """When the last of them was seen to be, by the wall clock."""
+    """When the last repair was noticed, by the wall clock."""
     is_disputed: bool = False
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
     is_drained: bool = False
-    """An operator has said that it is about to be stopped."""
+    """Whether an operator has drained it in preparation for stopping it."""
     is_store_stuck: bool = False
-    """Its run store is far behind and gets nowhere (RS-24)."""
+    """Whether its run store is far behind and makes no progress (RS-24)."""
     refused: dict[str, int] = {}
-    """Connections that were refused, by it or to it, since it was started; by reason."""
+    """Refused connections, incoming and outgoing, since the replica started, counted by reason."""
     member_count: int = 1
     views_begun: dict[Cause, int] = {}
-    """Since it was started, by why the view before had ended."""
+    """Views that began here since the replica started, counted by why the previous view ended."""
     learners: tuple[PeerStatus, ...] = ()
-    """Of a primary: who is to be a member, by the slot that it is to have."""
+    """On the primary, the learners, each under the slot that it will get."""
     is_undecided: bool = False
-    """The view that it is to lead waits for a batch that nobody can read."""
+    """Whether the view that it should lead is blocked by a batch that no replica can read."""
     backoff_ms: float = 0.0
     """The silence timeout that back-off has set, or 0 (N-14). `silence_ms` includes it."""
     format_level: int = INITIAL_LEVEL
@@ -152,8 +153,8 @@ class ViewChange(msgspec.Struct, frozen=True):
     primary: int
     cause: Cause
     took_ms: float
-    """From leaving the view before until this one began here."""
+    """The time from leaving the previous view until this one began here."""
     views_failed: int
-    """So many views in between never began here."""
+    """How many views in between never began here."""
     by: str = ""
-    """Which operator had asked this replica for it."""
+    """The operator who requested the view change from this replica, if any."""

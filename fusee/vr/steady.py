@@ -1,12 +1,12 @@
-"""Decide whether a replica is steady, so that the normal case may take the short path (N-16).
+"""Decide whether a replica is steady, so that normal operation may take the short path (N-16).
 
-After most inputs, the replica asks every sub-protocol whether it has work (`Replica.look`). Four
-inputs make up nearly all of a busy replica's life: a proposal, a Prepare, the end of a write, and
-a PrepareOk for a batch. They only move the head, the durable position and the commit position.
-While no sub-protocol waits for one of those to move, these inputs skip the look.
+After most inputs, `Replica.look` asks every sub-protocol whether it has work. But nearly all inputs
+of a busy replica are of four kinds: a proposal, a Prepare, a completed write, and a PrepareOk for a
+batch. These only move the head, the durable position and the commit position. While no sub-protocol
+waits for one of those to move, the replica is steady, and these inputs skip `look`.
 
-Each full look ends by setting `state.is_steady` from `is_steady`. Code that makes work pending
-outside a full look must clear the flag. The simulator checks that a skipped look finds nothing.
+`look` ends by setting `state.is_steady` from `is_steady`. Code that makes work pending anywhere
+else must clear the flag. The simulator checks that a skipped call would have found no work.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def is_steady(state: ReplicaState) -> bool:
-    """Return whether the normal case is all that goes on. Valid at the end of a full look."""
+    """Return whether only normal operation is in progress. Valid at the end of `Replica.look`."""
     return (
         state.is_normal
         and may_vouch(state)
@@ -40,7 +40,9 @@ def _has_no_checkpoint_work(state: ReplicaState) -> bool:
 
 
 def _leads_undisturbed(state: ReplicaState) -> bool:
-    """Return whether the reign has begun, has its quorum, and no read or reconfiguration waits."""
+    """Return whether the primary has a quorum and no inherited batch, read or reconfiguration
+    waits.
+    """
     return (
         is_followed(state)
         and state.commit_op >= state.barrier_op

@@ -1,11 +1,11 @@
-"""What a replica asks of the run store, and what it hears back.
+"""The requests (duties) that a replica sends to the run store, and their results.
 
-The store belongs to somebody else: to the protocol it is a checkpoint, which is an op, the hash
-of its batch and a content id, and some chunks that are known by their hashes. Any replica cuts
-the same checkpoint into the same chunks.
+The protocol does not know the store's contents. It sees only checkpoints, each with an op, the hash
+of that batch and a content id, and chunks, each identified by its hash. Every replica splits the
+same checkpoint into the same chunks.
 
-A duty is answered by the outcome below it, through `Replica.on_store`. They are carried out in
-order, and a failed one stops the replica (S-8).
+Each duty is followed here by its result, which the driver passes to `Replica.on_store`. Duties run
+in order, and a failed duty stops the replica (S-8).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from fusee.log.superblock import Checkpoint
 
 
 class Collect(msgspec.Struct, frozen=True):
-    """Make ready to take the chunks of a checkpoint. Those that are not among them may go."""
+    """Prepare to receive the chunks of a checkpoint. The store may delete other saved chunks."""
 
     checkpoint: Checkpoint
     chunks: tuple[bytes, ...]
@@ -24,15 +24,16 @@ class Collect(msgspec.Struct, frozen=True):
 
 
 class Collected(msgspec.Struct, frozen=True):
-    """Chunks can be laid down."""
+    """The store is ready to save chunks."""
 
     checkpoint: Checkpoint
     held: frozenset[bytes]
-    """Those that lie there already, from before a restart or from an older checkpoint."""
+    """Hashes of the chunks that it already has, from before a restart or from an older checkpoint.
+    """
 
 
 class StageChunk(msgspec.Struct, frozen=True):
-    """Lay down a chunk, durably, beside the store in force."""
+    """Save a chunk durably, without changing the current store."""
 
     checkpoint: Checkpoint
     hash: bytes
@@ -47,42 +48,42 @@ class ChunkStaged(msgspec.Struct, frozen=True):
 
 
 class Build(msgspec.Struct, frozen=True):
-    """Make a store of the chunks, durable with its directory entry, and read it back once."""
+    """Build a new store from the chunks, flush it and its directory, and read it back once."""
 
     checkpoint: Checkpoint
 
 
 class Built(msgspec.Struct, frozen=True):
-    """A store lies beside the one in force. What it really holds is told by its content id."""
+    """The new store exists next to the current one. `content_id` is that of its actual contents."""
 
     checkpoint: Checkpoint
     content_id: bytes
 
 
 class Distrust(msgspec.Struct, frozen=True):
-    """At this checkpoint the store in force held something else than a quorum; then `Ruined`."""
+    """The current store differed from a quorum's at this checkpoint. The store replies `Ruined`."""
 
     checkpoint: Checkpoint
 
 
 class Use(msgspec.Struct, frozen=True):
-    """The superblock names the store that was built: go on with that one.
+    """Switch to the built store, which the superblock now selects.
 
-    It has no outcome. Where a crash comes first, the next opening finds it by the superblock.
+    There is no result. After a crash, the next open finds the right store through the superblock.
     """
 
     checkpoint: Checkpoint
 
 
 class ReadManifest(msgspec.Struct, frozen=True):
-    """A member wants to know of which chunks a checkpoint consists."""
+    """List the chunks of a checkpoint for the peer `to`."""
 
     to: int
     checkpoint: Checkpoint
 
 
 class ManifestRead(msgspec.Struct, frozen=True):
-    """These are the hashes of the chunks; None if this store cannot give that checkpoint."""
+    """The hashes of the checkpoint's chunks, or None if this store cannot serve that checkpoint."""
 
     to: int
     checkpoint: Checkpoint
@@ -90,7 +91,7 @@ class ManifestRead(msgspec.Struct, frozen=True):
 
 
 class ReadChunk(msgspec.Struct, frozen=True):
-    """A member wants a chunk."""
+    """Read one chunk of a checkpoint for the peer `to`."""
 
     to: int
     checkpoint: Checkpoint
@@ -98,7 +99,7 @@ class ReadChunk(msgspec.Struct, frozen=True):
 
 
 class ChunkRead(msgspec.Struct, frozen=True):
-    """This is it; None if this store does not have it any more."""
+    """The chunk's data, or None if this store no longer has it."""
 
     to: int
     checkpoint: Checkpoint
@@ -106,23 +107,23 @@ class ChunkRead(msgspec.Struct, frozen=True):
 
 
 class Made(msgspec.Struct, frozen=True):
-    """The store has come to a mark of the log and was flushed there. Nobody asks for this.
+    """Notification that the store has reached a mark and has flushed a checkpoint there.
 
-    What it had made before the replica came back is told when the log is opened.
-    The driver lets the store apply what is decided and durable here, and no more (C-2).
+    A checkpoint made before a restart is reported when the log is opened. The driver lets the store
+    apply only batches that are committed and durable here (C-2).
     """
 
     checkpoint: Checkpoint
 
 
 class Ruined(msgspec.Struct, frozen=True):
-    """The store in force is damaged or gone, and the log does not reach back to make up for that.
+    """Notification that the store is damaged or missing, and the log is too short to rebuild it.
 
-    Nobody asks for this, either (C-17).
+    The replica then fetches a checkpoint from its peers (C-17).
     """
 
     store_op: int
-    """Which one it is, by the superblock."""
+    """The `store_op` that identifies the damaged store in the superblock."""
 
 
 StoreDuty = Distrust | Collect | StageChunk | Build | Use | ReadManifest | ReadChunk

@@ -1,12 +1,11 @@
-"""The table of an epoch: who its members are, and the batch that names them.
+"""The member table of an epoch, and its encoding in the batch that ends the previous epoch.
 
-An epoch ends with one batch of its log, which holds the complete next table (M-1). Members are
-known by their incarnation: who takes over a slot is somebody else (M-10). Who is in no slot, a
-learner or a replica that was removed, is a *guest* and has a number behind all slots: what it
-says cannot be mistaken for a member's word (M-8).
+That batch holds the complete next table (M-1). A member is identified by its incarnation, so a new
+directory in the same slot is a different member (M-10). A learner or a removed replica is a
+*guest*. Its number is above all slots, so its messages cannot be mistaken for a member's (M-8).
 
 The table also holds the group's format level (K-4). Raising the level begins an epoch with the same
-members, so the level is decided, stored and told to absent members exactly as the members are.
+members, so the level is committed, stored and sent to absent members exactly as the members are.
 """
 
 from __future__ import annotations
@@ -30,35 +29,38 @@ if TYPE_CHECKING:
 FIRST_EPOCH = 1
 """The epoch that a group is founded in."""
 GUESTS_FROM = MEMBERS_MAX
-"""Slots of members are below; the guest for slot s has number `GUESTS_FROM + s`."""
+"""All member slots are below this. The guest for slot s has the number `GUESTS_FROM + s`."""
 TABLE_SHARD = 0
 """The section with the members, in a batch that ends an epoch."""
 LEVEL_SHARD = 1
-"""The section with the format level. It is left out at level 1: the first release stops at it."""
+"""The section with the format level. It is omitted at level 1: the first release cannot read it."""
 
 
 class Table(msgspec.Struct, frozen=True):
     """The members of an epoch, by slot."""
 
     epoch: int = 0
-    """0 is of a replica that never heard of another table than its first."""
+    """0 on a replica that has only ever known its initial table."""
     members: tuple[Member, ...] = ()
     start: BatchId = BatchId()
-    """The batch that ended the epoch before: everything up to it is decided."""
+    """The batch that ended the previous epoch. Everything up to it is committed."""
     view: int = 0
-    """With which view this replica entered the epoch. Its log is one of the epoch only if it is
-    of this or a later view: views of two epochs do not compare."""
+    """The view in which this replica entered the epoch.
+
+    Its log belongs to the epoch only if the log view is at least this, because views of different
+    epochs are not comparable.
+    """
     format_level: int = INITIAL_LEVEL
 
     def place_of(self, incarnation: bytes, slot: int) -> int:
-        """Return the slot of a directory that is to be in `slot`, or its number as a guest."""
+        """Return the slot of the member with `incarnation`, or else the guest number for `slot`."""
         for member in self.members:
             if member.incarnation == incarnation:
                 return member.slot
         return GUESTS_FROM + slot % GUESTS_FROM
 
     def without(self, other: Table) -> tuple[Member, ...]:
-        """Return, as guests, the members that another table does not have."""
+        """Return the members that are not in `other`, renumbered as guests."""
         there = {member.incarnation for member in other.members}
         return tuple(
             msgspec.structs.replace(member, slot=GUESTS_FROM + member.slot)
@@ -68,20 +70,20 @@ class Table(msgspec.Struct, frozen=True):
 
 
 def is_replaced(superblock: Superblock) -> bool:
-    """Whether a directory was a member of its group, and knows another one in its slot."""
+    """Return whether a directory was a member and has learned that another one has its slot."""
     was_member = superblock.is_of_group and superblock.role is not Role.LEARNER
     return was_member and superblock.own not in superblock.members
 
 
 def guests_of(superblock: Superblock) -> tuple[Member, ...]:
-    """Return the guests of a replica that opens: the replaced, until its epoch has begun (M-6)."""
+    """Return the guests at startup: the replaced members, until the epoch has begun here (M-6)."""
     if superblock.log_view >= superblock.epoch_view or superblock.own in superblock.outside:
         return ()
     return Table(members=superblock.outside).without(Table(members=superblock.members))
 
 
 def sections_of(members: Sequence[Member], format_level: int) -> list[tuple[int, bytes]]:
-    """Return the sections of the batch that names the next members and their format level."""
+    """Return the sections of the batch that holds the next members and their format level."""
     found = [(TABLE_SHARD, msgspec.msgpack.encode(members))]
     if format_level > INITIAL_LEVEL:
         found.append((LEVEL_SHARD, msgspec.msgpack.encode(format_level)))
@@ -92,7 +94,7 @@ _decode = msgspec.msgpack.Decoder(tuple[Member, ...]).decode
 
 
 def table_after(batch: Batch) -> Table:
-    """Return the table that a batch brings when it is decided."""
+    """Return the member table that takes effect when `batch` is committed."""
     assert batch.kind == BatchKind.EPOCH
     found = dict(sections(batch))
     level = INITIAL_LEVEL

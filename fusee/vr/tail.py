@@ -1,7 +1,8 @@
-"""The end of a log in memory: which batch each op is, and in what condition.
+"""The recent part of the log, kept in memory: the identity, state and body of each batch.
 
-Everything a view change or a late backup may ask for at once. What lies at or below `base`
-is decided and durable or known to be damaged, and is read from the disk by the driver.
+It holds everything that a view change or a slightly late backup needs at once. Batches at or below
+`base` are committed, and are either durable or known to be damaged. The driver reads those from
+disk.
 
     base | entry entry entry ... head
 """
@@ -37,21 +38,21 @@ class Entry(msgspec.Struct, gc=False):
 
     @property
     def is_on_disk_only(self) -> bool:
-        """Whether the body is whole and no longer in memory; then the batch is decided."""
+        """Whether the body is durable and no longer in memory. Such a batch is committed."""
         return self.batch is None and self.place is Place.DURABLE
 
     def held(self) -> Held:
-        """Return what a message says of this op."""
+        """Return this entry as it appears in DoViewChange and StartView."""
         return Held(self.op, self.hash, self.prev, self.place)
 
 
 def entry_of(batch: Batch, place: Place) -> Entry:
-    """Return the entry of a batch whose body is at hand."""
+    """Return the entry for a batch whose body is in memory."""
     return Entry(batch.op, batch.hash, batch.prev, place, batch, len(batch.data))
 
 
 class LogTail:
-    """The entries above `base`, dense and chained."""
+    """The entries above `base`, with consecutive ops, each linked to the previous one by hash."""
 
     __slots__ = ("_damaged", "_entries", "base", "candidates", "head", "size_bytes")
 
@@ -61,9 +62,9 @@ class LogTail:
         """Identity of the last batch."""
         self._entries = list(entries)
         self.size_bytes = 0
-        """Of all bodies in memory."""
+        """The total size of the bodies in memory."""
         self.candidates: dict[BatchId, Batch] = {}
-        """Whole batches on this disk that may turn out to fill a gap (H-11)."""
+        """Intact batches on this disk that may turn out to fill a gap (H-11)."""
         self._look_through()
         self.check()
 
@@ -78,7 +79,7 @@ class LogTail:
         return self._entries[index] if 0 <= index < len(self._entries) else None
 
     def hash_at(self, op: int) -> bytes | None:
-        """Return the hash at an op; None where this log says nothing, or no longer (C-10)."""
+        """Return the hash at `op`, or None if the op is outside the tail or in a gap (C-10)."""
         if self.base.op < op <= self.head.op:
             return self._entries[op - self.base.op - 1].hash or None
         return self.base.hash if op == self.base.op else None
@@ -88,16 +89,16 @@ class LogTail:
         if op == self.head.op:
             return self.head
         found = self.hash_at(op)
-        assert found is not None, "an op that this tail does not reach"
+        assert found is not None, "the op is not in the tail"
         return BatchId(op, found)
 
     def holds(self, batch: BatchId) -> bool:
-        """Whether the log is known to hold this very batch, in whatever condition."""
+        """Return whether the tail has exactly this batch, even if its body is damaged."""
         return self.hash_at(batch.op) == batch.hash
 
     def after(self, op: int) -> list[Entry]:
         """Return the entries above an op that is not below the base."""
-        assert op >= self.base.op, "an op that this tail does not reach"
+        assert op >= self.base.op, "the op is not in the tail"
         return self._entries[op - self.base.op :]
 
     def append(self, entry: Entry) -> None:
@@ -111,7 +112,7 @@ class LogTail:
             self._damaged.append(entry)
 
     def replace_after(self, op: int, entries: Sequence[Entry]) -> None:
-        """Put other entries behind an op: what an install bracket does on disk (I-1)."""
+        """Replace the entries after `op`, as an install bracket does on disk (I-1)."""
         del self._entries[op - self.base.op :]
         self._entries += entries
         self._look_through()
@@ -144,7 +145,7 @@ class LogTail:
         return tuple(batches)
 
     def first_in_memory(self) -> int:
-        """Return the first op that no disk of this replica holds in any condition."""
+        """Return the first op that is in memory only, or head + 1 if there is none."""
         for entry in self._entries:
             if entry.place is Place.MEMORY:
                 return entry.op
@@ -155,7 +156,7 @@ class LogTail:
         return [entry for entry in self._damaged if entry.place is Place.DAMAGED]
 
     def _look_through(self) -> None:
-        """Note the head, damage and sizes: all are asked for with every commit."""
+        """Recompute the head, the damaged entries and the size. Every commit reads them."""
         last = self._entries[-1] if self._entries else self.base
         self.head = BatchId(last.op, last.hash)
         self._damaged = [entry for entry in self._entries if entry.place is Place.DAMAGED]
@@ -164,14 +165,17 @@ class LogTail:
         self.size_bytes = sum(entry.size_bytes for entry in self._entries)
 
     def name(self, batch: BatchId) -> None:
-        """Learn which batch an op is, if it lies in a gap."""
+        """Record the hash of an op, if the op is in a gap."""
         entry = self.get(batch.op)
         if entry is not None and not entry.hash:
             entry.hash = batch.hash
             self._entries[batch.op - self.base.op].prev = batch.hash
 
     def mend(self, entry: Entry, batch: Batch) -> None:
-        """A damaged entry has its body again, which names the batch before it (H-9)."""
+        """Restore the body of a damaged entry.
+
+        Its `prev` reveals the previous batch's hash (H-9).
+        """
         self.name(BatchId(batch.op - 1, batch.prev))
         self.size_bytes += len(batch.data) - entry.size_bytes
         entry.batch, entry.size_bytes = batch, len(batch.data)
@@ -180,7 +184,7 @@ class LogTail:
         """Drop entries up to `op`, oldest first; the driver reads those from the disk.
 
         The last `kept_batches` of them stay, as long as the whole tail fits in `kept_bytes`.
-        Damaged entries stay, too: nobody else remembers what is to be repaired.
+        Damaged entries stay too, because they are the only record of what needs repair.
         """
         count = 0
         for entry in self._entries:
@@ -195,7 +199,7 @@ class LogTail:
             self.base = BatchId(last.op, last.hash)
 
     def cover(self, checkpoint: BatchId) -> None:
-        """Let the tail begin behind a checkpoint, whatever is damaged before it."""
+        """Drop the entries up to a checkpoint, including damaged ones."""
         if checkpoint.op > self.base.op:
             assert self.holds(checkpoint), "a checkpoint of another log"
             del self._entries[: checkpoint.op - self.base.op]

@@ -1,8 +1,9 @@
-"""Tickets: groups waiting for a batch, and which op holds which ticket.
+"""Collect record groups into batches, and track which of them are committed.
 
-A ticket numbers one atomic group within a reign. Groups wait here until the owner of the
-replica takes them for a batch; when the batch's op commits, its last ticket does. A batch
-takes everything that waits, up to 1 MiB; a ticket is never split between two batches.
+A ticket is the sequence number of one atomic group of records within a reign, the time in which
+this process leads one view. Groups wait here until the node takes them for a batch. When that batch
+commits, so do its tickets. A batch takes all waiting groups, up to 1 MiB, and a ticket is never
+split between two batches.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ class Tickets:
         self.waiting: list[tuple[Ticket, ShardId, bytes]] = []
         """Groups that no batch has taken yet."""
         self.in_batches: deque[tuple[OpNumber, Ticket, int]] = deque()
-        """Batches on their way to the quorum: op, last ticket, bytes of groups."""
+        """Uncommitted batches, each as its op, its last ticket and the size of its groups."""
         self._numbers = cast("Iterator[Ticket]", count(1))
 
     @property
@@ -57,7 +58,7 @@ class Tickets:
 
     def append_together(self, groups: Sequence[tuple[ShardId, bytes]]) -> Ticket:
         """Add groups of several shards under one ticket."""
-        assert groups, "an atomic group holds something"
+        assert groups, "an atomic group must not be empty"
         ticket = self.appended = next(self._numbers)
         for shard, group in groups:
             self.waiting.append((ticket, shard, group))
@@ -65,14 +66,17 @@ class Tickets:
         return ticket
 
     def hand_on(self) -> tuple[list[tuple[Ticket, ShardId, bytes]], int]:
-        """Return all that waits, and its bytes: another owner orders it, and it stays undecided."""
+        """Remove and return the waiting groups and their size, for another `Tickets` to batch.
+
+        They still count as uncommitted here.
+        """
         groups, size_bytes = self.waiting, self.bytes_waiting
         self.waiting, self.bytes_waiting = [], 0
         self.bytes_undecided += size_bytes
         return groups, size_bytes
 
     def take_over(self, groups: Sequence[tuple[Ticket, ShardId, bytes]], size_bytes: int) -> None:
-        """Let groups wait here that got their tickets elsewhere, behind all that came before."""
+        """Append groups that another `Tickets` has numbered. They must continue the sequence."""
         assert groups[0][0] == self.appended + 1, "tickets are dense"
         self.waiting += groups
         self.appended = groups[-1][0]
@@ -88,7 +92,7 @@ class Tickets:
             self.bytes_undecided += size
             self.in_batches.append((op, ticket, size))
             return [(shard, SECTION_OF_ONE + group)]
-        assert count, "a batch holds something"
+        assert count, "a batch must not be empty"
         if size > BATCH_CLOSE_BYTES:
             count, size = self._cut()
         self.bytes_waiting -= size
@@ -113,7 +117,7 @@ class Tickets:
         return len(self.waiting), size + ticket_size
 
     def commit(self, op: OpNumber) -> Ticket:
-        """Everything up to `op` is decided; return the last ticket it covers."""
+        """Mark the batches up to `op` as committed, and return the last committed ticket."""
         batches = self.in_batches
         while batches and batches[0][0] <= op:
             _, self.committed, size = batches.popleft()

@@ -1,10 +1,10 @@
-"""Entering a view, and telling its primary what the own log holds.
+"""The view change: enter a view, report the local log, and let the new primary select a log.
 
     enter(v): status VIEW_CHANGE, v on disk --DoViewChange--> all members of the epoch
     primary(v), with a quorum of them: choose -> install the log -> lead
 
-Nothing is truncated on hearing of a later view (V-4): the old log stays in force until a
-bracket with the complete new one is durable, and is what this member reports until then.
+A replica never truncates its log just because it learns of a later view (V-4). It keeps and reports
+the old log until a bracket with the complete new one is durable.
 
 Paper: Liskov and Cowling, VR Revisited (2012), section 4.2.
 """
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
-    """Move to a later view. Nothing that shows it leaves before it is durable (G-1)."""
+    """Start a view change to `view`. Messages carry the new view only once it is durable (G-1)."""
     assert view > state.view, "views only grow (J3)"
     state.views_failed += 1
     if state.status is ReplicaStatus.NORMAL:
@@ -51,7 +51,7 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.clocks_us.clear()
     state.roomy.clear()
     state.early.clear()
-    state.echo_ns = 0  # By the clock of the last primary.
+    state.echo_ns = 0  # It was a time on the previous primary's clock.
     if state.wish is not None:
         state.wish, state.guests = None, ()
     if state.job is not None and not state.job.is_under_way:
@@ -60,9 +60,9 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
 
 
 def may_report(state: ReplicaState) -> bool:
-    """Whether a DoViewChange may leave: all it says is durable, and nothing is changing (G-2).
+    """Return whether a DoViewChange may be sent: the views are saved and the log is at rest (G-2).
 
-    V-3: a write or a bracket under way ends first, or it would change the log that was told.
+    A write or an install in progress must end first, or it would change the reported log (V-3).
     """
     return (
         state.status is ReplicaStatus.VIEW_CHANGE
@@ -75,7 +75,7 @@ def may_report(state: ReplicaState) -> bool:
 
 
 def report(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Tell all members what this log holds (V-6), and hear it oneself."""
+    """Send DoViewChange to all peers, and handle it locally as well (V-6)."""
     if not may_report(state):
         return
     state.reported_view = state.view
@@ -88,7 +88,7 @@ def report(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 
 
 def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
-    """Return what this log holds above the commit position: up to there all is decided."""
+    """Return this replica's DoViewChange, which describes its log above the commit position."""
     remembered = tuple(state.remembered.values())
     if state.log_view < state.table.view:
         return DoViewChange(
@@ -104,11 +104,11 @@ def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
             remembered=remembered,
             clock_us=clock_us,
         )
-    unknown = state.unknown  # V-9: who is in doubt takes part, and abstains.
+    unknown = state.unknown  # A replica abstains on its uncertain ops, but takes part (V-9).
     head_op: int = state.head_op
     unknown_op, unknown_op_max = (unknown.op, state.unknown_op_max) if unknown else (0, 0)
     if gap_op := gaps.first_undecided_op(state):
-        # H-10: report the log up to the gap, and abstain on the rest until the gap is filled.
+        # Report the log up to the gap, and abstain on the rest until the gap is filled (H-10).
         unknown_op, unknown_op_max = min(unknown_op or gap_op, gap_op), max(unknown_op_max, head_op)
         head_op = gap_op - 1
     entries = state.tail.after(state.commit_op)[: head_op - state.commit_op]
@@ -130,14 +130,15 @@ def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
 def on_do_view_change(
     state: ReplicaState, slot: int, message: DoViewChange, now_ns: int, ready: Ready
 ) -> None:
-    """A member reports its log for a view of which this replica is, or will be, the primary.
+    """Handle a member's DoViewChange: enter its view if that is later, and count it on the primary.
 
-    That it reports is proof enough that f + 1 members left the view before, or that its
-    primary came back from a restart (V-2).
+    The message proves that f + 1 members left the previous view, or that its primary restarted
+    (V-2).
     """
     remembering.on_report(state, slot, message)
     if message.log_view > state.heard_log_view:
-        # V-14: that view may have begun since the word, and have another batch at its op.
+        # That view may have begun after the operator abandoned a batch, and may have a different
+        # batch at the same op (V-14).
         state.heard_log_view, state.given_up = message.log_view, None
     if message.view > state.view:
         enter(state, message.view, now_ns, ready)
@@ -147,13 +148,13 @@ def on_do_view_change(
         installing.start_others(state, [slot], ready)
         return
     if may_vouch(state) and (state.job is None or not state.job.is_submitted):
-        state.changes[slot] = message  # Step 11: the newest one of a member counts.
+        state.changes[slot] = message  # A member's newest report replaces its earlier one.
         clocks.on_report(state, slot, message.clock_us, now_ns)
         try_choose(state, now_ns, ready)
 
 
 def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """Choose the log of this view, if enough members have spoken."""
+    """Select the log of this view and start installing it, if a quorum has reported."""
     if len(state.changes) < state.quorum or state.slot not in state.changes:
         return
     if state.job is not None and state.job.is_submitted:
@@ -180,9 +181,10 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
 def _next_near(
     state: ReplicaState, believed: Mapping[int, DoViewChange], commit: BatchId
 ) -> int | None:
-    """Return the view to go on to where this member would keep others waiting (V-15).
+    """Return a later view whose primary is up to date, if this replica is far behind (V-15).
 
-    Only if they are a quorum without it: else nothing is decided before it has what it misses.
+    Return None if the up-to-date members are not a quorum by themselves. Nothing could then commit
+    before this replica has caught up anyway.
     """
     near_op = commit.op - state.limits.window_batches
     near = [slot for slot, said in believed.items() if said.commit.op >= near_op]
@@ -192,7 +194,7 @@ def _next_near(
 
 
 def on_nothing_under_way(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    """A write, a bracket or a save has ended: what waited for it may go on."""
+    """Continue a view change that may have been waiting for a write, an install or a save."""
     if state.status is not ReplicaStatus.VIEW_CHANGE:
         return
     if state.job is not None:

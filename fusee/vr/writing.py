@@ -1,9 +1,9 @@
-"""From the head of the log to the disk, one write at a time and in order (S-3).
+"""Write appended batches to disk, one write at a time and in order (S-3).
 
     append -> tail: MEMORY -> write under way -> on_written -> DURABLE
 
-A completion counts only if the log still holds the batch and has not been replaced (S-4):
-otherwise the write of a batch that a later view dropped would make its successor durable.
+A completion counts only if the log still holds the batch and has not been replaced (S-4). Otherwise
+the write of a batch that a later view dropped would mark its replacement as durable.
 """
 
 from __future__ import annotations
@@ -38,10 +38,10 @@ def append(state: ReplicaState, batch: Batch) -> None:
 
 
 def pump(state: ReplicaState, ready: Ready) -> None:
-    """Submit the next write if none is under way.
+    """Submit the next write, unless one is in flight.
 
-    A write takes all that waits, up to a limit (N-10). With one batch a write, a slow disk would
-    fall behind without end.
+    A write takes all waiting batches, up to a size limit (N-10). With one batch per write, a slow
+    disk would fall further and further behind.
     """
     if state.unwritten_op > state.head_op:
         return
@@ -57,15 +57,15 @@ def pump(state: ReplicaState, ready: Ready) -> None:
 
 
 def on_completed(state: ReplicaState, written: Write) -> bool:
-    """A write has ended well; return whether more of the log is durable now."""
+    """Record a successful write. Return whether the durable position advanced."""
     last = written.batches[-1]
-    assert state.writing == BatchId(last.op, last.hash), "a write ended that was not under way"
+    assert state.writing == BatchId(last.op, last.hash), "the completed write was not in flight"
     state.writing = None
     return _mark_durable(state, written.batches, written.log_gen)
 
 
 def identity_of(batch: Batch) -> BatchId:
-    """Return what a batch is known by (B-2)."""
+    """Return a batch's identity: its op and its hash (B-2)."""
     return BatchId(batch.op, batch.hash)
 
 
@@ -81,20 +81,23 @@ def _mark_durable(state: ReplicaState, batches: Iterable[Batch], log_gen: int) -
 
 
 def advance(state: ReplicaState) -> bool:
-    """Let durable reach up to the first op whose body is not; return whether it moved."""
+    """Advance the durable position over all consecutive durable batches.
+
+    Return whether it moved.
+    """
     before_op = state.durable[state.slot]
     durable_op = OpNumber(state.tail.first_not_durable(before_op) - 1)
     if durable_op <= before_op:
         return False
     state.durable[state.slot] = durable_op
     if state.unknown is not None and durable_op >= state.unknown.last_op:
-        # V-11: what was in doubt has been written again, under this log view.
+        # The uncertain ops have been written again in this log view, so they are certain (V-11).
         state.unknown, state.unknown_op_max = None, 0
     return True
 
 
 def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
-    """Write the body of a damaged batch again (H-1); another one of its op is ignored (H-4)."""
+    """Rewrite a damaged batch from a good copy (H-1). A copy with another hash is ignored (H-4)."""
     entry = state.tail.get(batch.op)
     if entry is not None and entry.hash == batch.hash and entry.place is Place.DAMAGED:
         if entry.prev not in (b"", batch.prev):
@@ -110,7 +113,7 @@ def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
 
 
 def on_rewritten(state: ReplicaState, written: Batch, log_gen: int) -> bool:
-    """A damaged batch is whole again; return whether more of the log is durable now."""
+    """Record a completed repair. Return whether the durable position advanced."""
     state.rewriting.discard(written.op)
     state.lost.pop(written.op, None)
     state.repaired += 1

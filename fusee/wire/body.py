@@ -1,4 +1,4 @@
-"""What a frame carries, as a value of a known type: msgpack that nobody has checked yet."""
+"""Decode and validate the untrusted msgpack body of a frame."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
 Body = bytes | bytearray | memoryview
 _FOREIGN = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
-"""What msgspec raises for bytes that are not of the type."""
+"""The exceptions that msgspec raises for bytes that do not match the type."""
 
 
 def body_decoder(kind: Any) -> Callable[[Body], Any]:
-    """Return what decodes bodies of a type, and raises `BadFrame` on foreign bytes."""
+    """Return a decoder for bodies of type `kind`. It raises `BadFrame` on invalid bytes."""
     decode = msgspec.msgpack.Decoder(kind).decode
 
     def checked(body: Body) -> Any:

@@ -1,4 +1,4 @@
-"""Field types, answers and the transport of calls between replicas.
+"""Field types, replies and the transport interface for calls between replicas.
 
 The requests and their envelopes are in `fusee.api`, which knows the engine's result types.
 """
@@ -31,7 +31,7 @@ DurationUs = Annotated[int, Meta(ge=0, le=LATEST_US)]
 
 
 class Words(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Base of all that is said."""
+    """Base class of the structs in forwarded calls and their replies."""
 
 
 class StepAttempt(Words, frozen=True):
@@ -49,7 +49,7 @@ class NextAttempt(Words, frozen=True):
 
     delay_us: DurationUs
     elapsed_us: DurationUs
-    """From the start of the first attempt to this failure; `Retry(within=)` counts it."""
+    """The time from the start of the first attempt to this failure, for `Retry(within=)`."""
 
 
 class StepOutcome(Words, frozen=True):
@@ -59,14 +59,14 @@ class StepOutcome(Words, frozen=True):
     is_failure: bool
     payload: Payload
     retry: NextAttempt | None = None
-    """Set for a failure that another attempt is to follow."""
+    """Set if the attempt failed and will be retried."""
 
 
-# ---------------------------------------------------------------- what is answered
+# ---------------------------------------------------------------- replies
 
 
 class Began(Words, frozen=True, tag="began"):
-    """The start led to this run, which is durable."""
+    """The reply to a start: the run with this ordinal is durable."""
 
     ordinal: Ordinal
     started_by_me: bool
@@ -74,26 +74,34 @@ class Began(Words, frozen=True, tag="began"):
 
 
 class Taken(Words, frozen=True, tag="taken"):
-    """The signal is durable; `input_differs` says whether its id was known with another value."""
+    """The signal is durable.
+
+    `input_differs` is set if its ID was used before with another value.
+    """
 
     input_differs: bool
 
 
 class Value(Words, frozen=True, tag="value"):
-    """A query's answer, the record that closed a run, a view, or what was deleted."""
+    """An encoded result: a query's answer, a run's final record or description, or what was
+    deleted.
+    """
 
     payload: bytes
 
 
 class Refused(Words, frozen=True, tag="refused"):
-    """An error, recorded as a failure; `ordinal` is of the run that it tells of, 0 for none."""
+    """An error, encoded as a failure record.
+
+    `ordinal` is the run that it concerns, or 0 for none.
+    """
 
     failure: bytes
     ordinal: int = 0
 
 
 class Elsewhere(Words, frozen=True, tag="elsewhere"):
-    """This replica does not lead. `may_have_begun`: it did when the call came."""
+    """This replica is not the primary. `may_have_begun` is set if it was when the call arrived."""
 
     may_have_begun: bool
 
@@ -102,21 +110,24 @@ Answered = Began | Taken | Value | Refused | Elsewhere
 
 
 class CallTransport(Protocol):
-    """Carries what is said between the members of a group: at most once, and in order.
+    """Delivers calls and replies between the members of a group, at most once and in order.
 
-    All of it on the application's loop.
+    All methods and callbacks run on the application's event loop.
     """
 
     def listen(
         self, on_heard: Callable[[int, bytes], None], on_disconnected: Callable[[int], None]
     ) -> None:
-        """Say who hears a member, by its slot, and that the connection to it has ended."""
+        """Register the callbacks for a received message and a closed connection.
+
+        Both get the slot.
+        """
         ...
 
     def send(self, slot: int, data: bytes) -> bool:
-        """Send to a member; False where it cannot be spoken to now, and nothing was sent."""
+        """Send `data` to a member. Return False, with nothing sent, if that is not possible now."""
         ...
 
     def hang_up(self, slot: int, reason: str) -> None:
-        """End the connection to a member that says what makes no sense."""
+        """Close the connection to a member that has sent an invalid message."""
         ...

@@ -1,16 +1,16 @@
-"""Frames: how messages follow one another on a byte stream between two processes.
+"""Framing: split a byte stream between two processes into messages.
 
     "fz" | version 1 | kind 1 | body length 4 | CRC of the body 4 | CRC of all before 4 | body
 
-A receiver believes nothing: a wrong first byte, another version, an unknown kind or a length
-over the limit is refused with a named reason as soon as it is seen, and nothing is allocated
-for bytes that have not come. Numbers are little endian.
+The receiver trusts nothing. It rejects a wrong magic byte, another version, an unknown kind or an
+excessive length as soon as it sees the field, with a named reason. It allocates no memory for bytes
+that have not arrived. Numbers are little-endian.
 
-Without TLS only TCP's 16 bits protect a stream. The header has a checksum of its own: who believed
-a length that has grown would wait for the rest, and take all later frames for it. Messages and
-calls bring a checksum that is keyed with their group; the CRC of their body is 0.
+Without TLS, only TCP's 16-bit checksum protects the stream. The header has its own checksum,
+because a receiver that trusted a corrupted length would wait for the rest and swallow later frames.
+Messages and calls carry a checksum keyed with their group ID instead of a body CRC, which is 0.
 
-An answer may be longer than a frame: it comes as PARTs and ends with LAST.
+A reply that is longer than one frame is sent as PART frames, followed by a LAST frame.
 """
 
 from __future__ import annotations
@@ -36,19 +36,19 @@ HEADER_SIZE = _FIELDS.size + 4
 
 
 class FrameKind(IntEnum):
-    """What a frame is. Numbers are never reused."""
+    """The type of a frame. Numbers are never reused."""
 
     REQUEST = 1
     PART = 2
-    """A piece of an answer that another follows."""
+    """A piece of a reply, with more to follow."""
     LAST = 3
-    """The last piece of an answer, or all of it."""
+    """The last or only piece of a reply."""
     HELLO = 4
-    """The first frame of a connection between replicas, either way."""
+    """The first frame in each direction of a connection to a replica."""
     MESSAGE = 5
-    """Of the group's protocol, behind a checksum."""
+    """A message of the replication protocol, preceded by a checksum."""
     CALL = 6
-    """What one application says to another, behind a checksum."""
+    """A forwarded call or its reply, preceded by a checksum."""
 
 
 class FrameFault(StrEnum):
@@ -61,13 +61,13 @@ class FrameFault(StrEnum):
     CUT_OFF = "cut off"
     UNEXPECTED_KIND = "unexpected kind"
     DAMAGED = "damaged"
-    """Its checksum does not fit."""
+    """A checksum does not match."""
     BAD_BODY = "bad body"
-    """The frame is whole, but its body is no message that may come here."""
+    """The frame is intact, but its body is not a message that is allowed here."""
 
 
 class BadFrame(Exception):
-    """Bytes that are no frame, or a frame that does not belong here. The stream is useless now."""
+    """The stream holds an invalid or unexpected frame, and cannot be used any further."""
 
     def __init__(self, fault: FrameFault, text: str = "") -> None:
         super().__init__(f"{fault}: {text}" if text else str(fault))
@@ -82,9 +82,9 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 
 def encode_frame(kind: FrameKind, *parts: bytes | memoryview) -> bytes:
-    """Return one frame; its body is the parts, which are copied once."""
+    """Return one frame whose body is the concatenation of `parts`."""
     size_bytes = sum(map(len, parts))
-    assert size_bytes <= WIRE_FRAME_BYTES_MAX, f"a frame of {size_bytes} bytes passed its checks"
+    assert size_bytes <= WIRE_FRAME_BYTES_MAX, f"a frame of {size_bytes} bytes is too large"
     body_crc = 0 if kind in _KEYED else crc32(b"".join(parts))
     return b"".join((_header(kind, size_bytes, body_crc), *parts))
 
@@ -96,7 +96,7 @@ def _header(kind: int, size_bytes: int, body_crc: int) -> bytes:
 
 
 def encode_parts(body: bytes, part_bytes_max: int = WIRE_PART_BYTES_MAX) -> Iterator[bytes]:
-    """Yield the frames of one answer, however long it is."""
+    """Yield the frames of one reply of any length."""
     view = memoryview(body)
     while len(view) > part_bytes_max:
         yield encode_frame(FrameKind.PART, view[:part_bytes_max])
@@ -105,28 +105,29 @@ def encode_parts(body: bytes, part_bytes_max: int = WIRE_PART_BYTES_MAX) -> Iter
 
 
 class FrameDecoder:
-    """Takes bytes as they come and gives back whole frames. Keeps at most one frame and a feed."""
+    """An incremental frame parser. It buffers at most one frame plus the data of one `feed`."""
 
     def __init__(self, body_bytes_max: int = WIRE_FRAME_BYTES_MAX) -> None:
         self.body_bytes_max = body_bytes_max
         self.buffer = bytearray()
-        """What has come and has not been taken. Read only."""
+        """The bytes received and not yet parsed. Callers must not modify it."""
         self._bad: BadFrame | None = None
 
     @property
     def is_between_frames(self) -> bool:
-        """Whether everything that came has been taken."""
+        """Whether all received bytes have been returned as frames."""
         return not self.buffer and self._bad is None
 
     def feed(self, data: bytes) -> None:
-        """Take the next bytes of the stream."""
+        """Add the next bytes of the stream."""
         if self._bad is None:
             self.buffer += data
 
     def take(self) -> Frame | None:
-        """Return the next whole frame, None until more bytes come.
+        """Return the next complete frame, or None if more bytes are needed.
 
-        Raises `BadFrame`, then and ever after: where a bad stream goes on cannot be told.
+        Raises `BadFrame` on invalid input, and on every later call: the next frame boundary is
+        unknown.
         """
         if self._bad is not None:
             raise self._bad
@@ -153,7 +154,7 @@ class FrameDecoder:
         return Frame(kind, body)
 
     def finish(self) -> None:
-        """The stream has ended. Raises `BadFrame` when that was within a frame."""
+        """Signal the end of the stream. Raises `BadFrame` if it ended inside a frame."""
         if self._bad is not None:
             raise self._bad
         if self.buffer:

@@ -1,12 +1,14 @@
-"""The first words of a connection to a replica: who calls, whom it wants, who is let in.
+"""The connection handshake: identify both sides, and admit or refuse the caller.
 
     caller --Hello--> listener --Welcome or Refused--> caller
     operator --AdminHello--> listener --AdminWelcome or Refused--> operator
 
-Nothing else is read before. Both sides check every claim against their own table of members
-and, where the connection is TLS, against the other's certificate; a message that follows needs
-no sender's name, because the connection has one. A refusal is an answer that says what to do:
-with TLS 1.3 a caller whose certificate was refused sees a finished handshake and then an end.
+Neither side reads anything else before the handshake. Both check the other's claims against their
+own member table and, with TLS, against the other's certificate. Later messages carry no sender,
+because the connection identifies it.
+
+A refusal is an explicit reply that says what to do. Without it, a TLS 1.3 caller with a rejected
+certificate would see only a successful handshake and a closed connection.
 """
 
 from __future__ import annotations
@@ -28,9 +30,9 @@ if TYPE_CHECKING:
 
 STRANGERS_FROM = 2 * GUESTS_FROM
 PEER_FORMAT = 1
-"""Of the messages behind the hello. Replicas of two formats do not talk."""
+"""The version of the messages between replicas. Replicas of different versions do not connect."""
 ADMIN_FORMAT = 1
-"""Of what operators ask behind the hello. It changes only if old questions lose their meaning."""
+"""The version of operator requests. It changes only if existing requests change their meaning."""
 
 TEXT_MAX = 500
 Identity = Annotated[bytes, Meta(min_length=16, max_length=16)]
@@ -43,28 +45,28 @@ class Purpose(StrEnum):
     """What a connection is for."""
 
     PROTOCOL = "protocol"
-    """Between replicas: messages of the group, none larger than a batch."""
+    """Replication protocol messages, none larger than a batch."""
     CALLS = "calls"
-    """Between replicas: what applications ask of the primary."""
+    """Application calls that a replica forwards to the primary."""
 
 
 class Refusal(StrEnum):
-    """Why a replica is not let in, or not believed."""
+    """Why a handshake was refused, by the listener or by the caller."""
 
     OTHER_FORMAT = "other_format"
     UNKNOWN_CLUSTER = "unknown_cluster"
     NOT_INITIALISED = "not_initialised"
     OTHER_REPLICA = "other_replica"
-    """The address leads to another member than the caller wants."""
+    """The address leads to a different member than the caller wants."""
     INDEX_MISMATCH = "index_mismatch"
-    """The certificate is of another replica, or of none."""
+    """The certificate names a different replica, or no replica."""
     NOT_A_MEMBER = "not_a_member"
     OTHER_INCARNATION = "other_incarnation"
     """The slot belongs to another directory: this one was wiped, restored, or replaced."""
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
-    """What a caller says of itself. `format` comes first and stays first for ever."""
+    """A calling replica's first message. `format` must remain the first field in every release."""
 
     format: int
     group_id: Identity
@@ -74,15 +76,15 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
     wants: Slot
     purpose: Purpose
     version: Text
-    """The caller's release, for people."""
+    """The caller's release, for display."""
     wants_incarnation: Identity | None = None
-    """Whose directory it takes that to be: a new one may have the address of the old one."""
+    """The directory that the caller expects. A replacement may have the same address."""
     readable_level: Number = INITIAL_LEVEL
     """The newest format level that the caller reads (K-4)."""
 
 
 class Welcome(msgspec.Struct, frozen=True, array_like=True, tag="welcome"):
-    """What a listener says of itself to a caller that it lets in."""
+    """The listener's reply to a replica that it admits."""
 
     format: int
     group_id: Identity
@@ -94,30 +96,30 @@ class Welcome(msgspec.Struct, frozen=True, array_like=True, tag="welcome"):
 
 
 class AdminHello(msgspec.Struct, frozen=True, array_like=True, tag="admin"):
-    """What an operator's command says first. It wants whoever listens, blank or not."""
+    """The first message of an operator's command. Any replica accepts it, even outside a group."""
 
     format: int
 
 
 class AdminWelcome(msgspec.Struct, frozen=True, array_like=True, tag="admin_welcome"):
-    """The listener answers questions (`fusee.wire.operators`)."""
+    """The listener admits the operator and will answer requests (`fusee.wire.operators`)."""
 
     format: int
     version: Text
 
 
 class Refused(msgspec.Struct, frozen=True, array_like=True, tag="refused"):
-    """No, and what to do about it."""
+    """A refusal of the handshake. `text` tells the operator what to do."""
 
     reason: Refusal
     text: Text
 
 
 class Peer(msgspec.Struct, frozen=True):
-    """Who is at the other end of a connection that was let in."""
+    """The replica at the other end of an admitted connection."""
 
     slot: int
-    """Its number here; see `number_of`."""
+    """The number under which this replica knows the peer; see `number_of`."""
     incarnation: bytes
     epoch: int
     purpose: Purpose
@@ -125,7 +127,7 @@ class Peer(msgspec.Struct, frozen=True):
 
 
 class Self(msgspec.Struct, frozen=True):
-    """What a replica knows of itself and its group. Without `members` it is blank."""
+    """This replica's identity and member table. `members` is empty until it joins a group."""
 
     cluster: str
     slot: int
@@ -135,16 +137,16 @@ class Self(msgspec.Struct, frozen=True):
     epoch: int = 0
     members: tuple[Member, ...] = ()
     guests: tuple[Member, ...] = ()
-    """Who else is let in, each with its number as a guest (`fusee.vr.table`)."""
+    """The non-members that are admitted, each under its guest number (`fusee.vr.table`)."""
     own: Member | None = None
-    """The replica's own row, also while no table has it."""
+    """The replica's own row, even while it is not in the member table."""
     origin: Origin | None = None
     format_level: int = INITIAL_LEVEL
     """The level that the group has committed. A replica that cannot read it is refused."""
 
 
 def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
-    """Return what a member, or who is to be one, says of itself."""
+    """Return the handshake identity of a member or a learner, from its superblock."""
     return Self(
         cluster,
         superblock.slot,
@@ -161,10 +163,10 @@ def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
 
 
 def number_of(me: Self, slot: int, incarnation: bytes, purpose: Purpose) -> int:
-    """Return the number under which another replica is known here.
+    """Return the number under which this replica knows a peer.
 
-    A member's is its slot. Who only knows a later table is a stranger: what it says of the log is
-    not the word of the member whose slot it has there.
+    For a member, that is its slot. A peer that is only in a later member table gets a number
+    outside all slots, so that its protocol messages are not credited to that slot's current member.
     """
     for row in (*me.members, *me.guests):
         if row.incarnation == incarnation:
@@ -178,7 +180,7 @@ def certificate_name(cluster: str, replica: str) -> str:
 
 
 def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
-    """Return what a replica says first when it calls another one."""
+    """Return the Hello for calling the peer with the number `wants`."""
     wanted = _member(me, wants)
     return Hello(
         PEER_FORMAT,
@@ -195,7 +197,7 @@ def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
 
 
 def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | Refused:
-    """Let a caller in, or say why not.
+    """Return the listener's reply to a Hello: admit the caller, or refuse it with a reason.
 
     `names` are the subjectAltNames of its certificate; None on a connection without TLS.
     """
@@ -207,8 +209,8 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
     if hello.wants != me.slot:
         return Refused(
             Refusal.OTHER_REPLICA,
-            f"this is {_label(me, me.slot)}, and {_label(me, hello.wants)} is wanted: check the"
-            " addresses in the table of members",
+            f"the caller wants {_label(me, hello.wants)}, but reached {_label(me, me.slot)}: check"
+            " the addresses in the member table",
         )
     guest = next((one for one in me.guests if one.incarnation == hello.incarnation), None)
     number = guest.slot if guest is not None else hello.slot
@@ -216,11 +218,11 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
     if refused is not None:
         return refused
     if hello.wants_incarnation not in (None, me.incarnation) and me.epoch <= hello.epoch:
-        # The caller would hang up, but only after this had taken the place of a good connection.
+        # The caller would disconnect, but only after this connection had replaced a working one.
         return Refused(
             Refusal.OTHER_INCARNATION,
-            f"{_label(me, me.slot)} is another directory than the one that is called. That is as it"
-            " should be while `fusee cluster replace` is under way; else run that",
+            f"{_label(me, me.slot)} has a different directory than the caller expects. This is"
+            " normal while `fusee cluster replace` is running; otherwise run that command",
         )
     return Welcome(
         PEER_FORMAT, me.group_id, me.slot, me.incarnation, me.epoch, me.version, NEWEST_LEVEL
@@ -230,7 +232,7 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
 def answer_admin(
     me: Self, hello: AdminHello, names: AbstractSet[str] | None
 ) -> AdminWelcome | Refused:
-    """Let an operator in, or say why not. Any certificate of the cluster will do."""
+    """Admit an operator, or refuse with a reason. Any certificate of the cluster is accepted."""
     if hello.format != ADMIN_FORMAT:
         return _refused_format(me, "this command", hello.format, ADMIN_FORMAT)
     refused = _refused_certificate(me.cluster, "", names) if names is not None else None
@@ -244,9 +246,11 @@ def check_welcome(
     names: AbstractSet[str] | None,
     purpose: Purpose = Purpose.PROTOCOL,
 ) -> Refused | None:
-    """Return why a listener is not believed, None if it is the member that was wanted."""
+    """On the caller, verify that the listener is the wanted member. Return a refusal if not."""
     if welcome.format != PEER_FORMAT or welcome.group_id != me.group_id:
-        return Refused(Refusal.UNKNOWN_CLUSTER, "the address leads into another cluster")
+        return Refused(
+            Refusal.UNKNOWN_CLUSTER, "the address belongs to a replica of another cluster"
+        )
     if welcome.slot != wanted % GUESTS_FROM:
         return Refused(
             Refusal.OTHER_REPLICA,
@@ -256,7 +260,7 @@ def check_welcome(
 
 
 def check_certificate(me: Self, number: int, names: AbstractSet[str] | None) -> Refused | None:
-    """Return why a certificate does not serve for who is heard under a number, None if it does."""
+    """Return a refusal if the certificate is not valid for the peer with this number."""
     if names is None:
         return None
     member = _member(me, number)
@@ -275,8 +279,9 @@ def _refused_group(me: Self, hello: Hello) -> Refused | None:
     if hello.group_id != me.group_id:
         return Refused(
             Refusal.UNKNOWN_CLUSTER,
-            f"this is a replica of group {me.group_id.hex()}, and {hello.group_id.hex()} calls:"
-            " an address is wrong, or a directory is of another cluster",
+            f"this replica is in group {me.group_id.hex()}, but the caller is in group"
+            f" {hello.group_id.hex()}: an address is wrong, or a directory belongs to another"
+            " cluster",
         )
     return None
 
@@ -292,24 +297,25 @@ def _refused_format(me: Self, who: str, theirs: int, ours: int) -> Refused:
 def _refused_member(
     me: Self, slot: int, said: Hello | Welcome, purpose: Purpose, names: AbstractSet[str] | None
 ) -> Refused | None:
-    """The other is to be the member that the own table has in its slot (L-1, L-2)."""
-    # Who knows a later table may be anybody of this cluster (M-5): this replica is to learn of
-    # that table, and until then messages of another epoch do not count. But anybody can say so:
-    # who is to be heard as a member shows that member's certificate all the same.
+    """Return a refusal unless the peer is the local table's member in `slot` (L-1, L-2)."""
+    # A peer with a later epoch may be any replica of this cluster (M-5). It is admitted so that
+    # this replica can learn the new table, and until then its messages do not count. But any peer
+    # can claim a later epoch, so one that gets a member's number still needs that member's
+    # certificate.
     is_later, incarnation = said.epoch > me.epoch, said.incarnation
     member = _member(me, slot)
     if member is None and not is_later:
         return Refused(
             Refusal.NOT_A_MEMBER,
-            f"slot {slot} is not in the table of epoch {me.epoch}: this replica was removed, or"
-            " belongs elsewhere",
+            f"slot {slot} is not in the member table of epoch {me.epoch}: that replica was removed,"
+            " or belongs to another group",
         )
     if member is not None and not is_later and member.incarnation != incarnation:
         return Refused(
             Refusal.OTHER_INCARNATION,
-            f"{_label(me, slot)} is another directory in epoch {me.epoch}. A replica that lost"
-            " its directory does not come back under its old identity: run"
-            " `fusee cluster replace`, unless that is under way",
+            f"{_label(me, slot)} has a different directory in epoch {me.epoch}. A replica that"
+            " lost its directory cannot rejoin under its old identity: run"
+            " `fusee cluster replace`, unless it is already running",
         )
     number = number_of(me, said.slot, incarnation, purpose)
     return check_certificate(me, number, names) or _refused_level(me, slot, said)
@@ -318,7 +324,7 @@ def _refused_member(
 def _refused_level(me: Self, slot: int, said: Hello | Welcome) -> Refused | None:
     """Refuse a replica that cannot read the group's format level (K-4).
 
-    The reason is one that the first release knows, so that it can log the text.
+    It uses a reason that the first release knows, so that such a replica can log the text.
     """
     if said.readable_level >= me.format_level:
         return None
@@ -331,14 +337,14 @@ def _refused_level(me: Self, slot: int, said: Hello | Welcome) -> Refused | None
 
 
 def _refused_certificate(cluster: str, replica: str, names: AbstractSet[str]) -> Refused | None:
-    """The certificate is to be of that replica, or of any of the cluster where none is named."""
+    """Return a refusal unless the certificate names `replica`, or any replica if that is empty."""
     wanted = certificate_name(cluster, replica)
     if any(name == wanted if replica else name.endswith(wanted) for name in names):
         return None
     found = ", ".join(sorted(names)[:4]) or "no name at all"
     return Refused(
         Refusal.INDEX_MISMATCH,
-        f"the certificate is for {found[:200]}, and {wanted if replica else '*' + wanted} is"
+        f"the certificate is for {found[:200]}, but {wanted if replica else '*' + wanted} is"
         " expected as its subjectAltName",
     )
 

@@ -1,9 +1,9 @@
-"""What operators ask a replica about its group, and what it answers.
+"""The requests that operator commands send to a replica, and the replies.
 
-Structs with tags, as msgpack in frames, behind an `AdminHello`. Fields are only ever appended,
-each with a default, so that a command of one release can talk to a replica of another. A
-question that changes something names the group and the view it was asked about: an answer that
-is late, or a second operator, then changes nothing by mistake.
+They are tagged msgpack structs, sent in frames after an `AdminHello`. Fields are only ever
+appended, each with a default, so that a command of one release can talk to a replica of another. A
+request that changes something names the group and the view or epoch that it applies to, so a
+delayed request or a second operator cannot change anything by mistake.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 GRACE_MS_MAX = 3_600_000
-"""All runs wait while a primary hands over."""
+"""The longest grace period of a handover. It is limited because all runs wait meanwhile."""
 Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]
 Patience = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
 
 
 class Message(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Base of all questions and answers."""
+    """Base class of all operator requests and replies."""
 
 
 class Status(StrEnum):
-    """What a replica is or does. The values are on the wire: never rename one."""
+    """The state of a replica. The values are on the wire: never rename one."""
 
     BLANK = "blank"
     """It belongs to no group yet."""
@@ -50,64 +50,67 @@ class Status(StrEnum):
     NORMAL = "normal"
     VIEW_CHANGE = "view_change"
     SYNCING = "syncing"
-    """It is far behind and takes over the log of the others."""
+    """It is far behind and is copying the log from its peers."""
     BARRED = "barred"
     STOPPED = "stopped"
 
 
-# ---------------------------------------------------------------- questions
+# ---------------------------------------------------------------- requests
 
 
 class AskStanding(Message, frozen=True, tag="standing"):
-    """How do you stand?"""
+    """Request the replica's status. The reply is `Standing`."""
 
 
 class AskHistory(Message, frozen=True, tag="history"):
-    """Which views have begun on you?"""
+    """Request the views that have begun on the replica. The reply is `History`."""
 
 
 class Reserve(Message, frozen=True, tag="reserve"):
-    """Keep yourself for this slot of a group that is being founded."""
+    """Reserve an uninitialised replica for a slot of a group."""
 
     group_id: Identity
     slot: Slot
 
 
 class Found(Message, frozen=True, tag="found"):
-    """All of the group have reserved: this is its first table of members."""
+    """Create the group with this first member table, after all its replicas are reserved."""
 
     group_id: Identity
     members: tuple[Member, ...]
     head: BatchId = BatchId()
-    """The last batch of the log that the group begins with, by slot 0's word."""
+    """The head of the log that the group begins with, as reported by slot 0."""
     shard_count: Number = SHARD_COUNT
     format_level: Level = INITIAL_LEVEL
 
 
 class Learn(Message, frozen=True, tag="learn"):
-    """Take the log of a group, to become `own` in it. To who is reserved for the slot."""
+    """Make a reserved replica a learner, which copies the log to become the member `own`."""
 
     group_id: Identity
     epoch: Number
     members: tuple[Member, ...]
-    """Of the present epoch."""
+    """The members of the current epoch."""
     own: Member
     shard_count: Number = SHARD_COUNT
     format_level: Level = INITIAL_LEVEL
 
 
 class Replace(Message, frozen=True, tag="replace"):
-    """Let a learner have its slot. To the primary, which answers once the group has decided so."""
+    """Ask the primary to give a learner its slot. It replies once the change is committed."""
 
     group_id: Identity
     epoch: Number
     member: Member
     within_ms: Patience = 60_000
-    """How long who asks waits. After that the members stay as they are (M-12)."""
+    """How long the operator waits.
+
+    If the change is not proposed by then, it is cancelled (M-12).
+    """
 
 
 class Grow(Message, frozen=True, tag="grow"):
-    """Let learners have slots of their own, behind the others, all at once. As `Replace`."""
+    """Ask the primary to add learners in new slots, all at once. Otherwise like `Replace`."""
 
     group_id: Identity
     epoch: Number
@@ -116,7 +119,7 @@ class Grow(Message, frozen=True, tag="grow"):
 
 
 class RaiseLevel(Message, frozen=True, tag="raise_level"):
-    """Commit a format level that every member reads (K-4). Asked and answered as `Replace` is."""
+    """Ask the primary to raise the group's format level (K-4). Otherwise like `Replace`."""
 
     group_id: Identity
     epoch: Number
@@ -125,24 +128,27 @@ class RaiseLevel(Message, frozen=True, tag="raise_level"):
 
 
 class Release(Message, frozen=True, tag="release"):
-    """The group will not be founded: forget the reservation."""
+    """Cancel a reservation, because the group will not be created."""
 
     group_id: Identity
 
 
 class HandOver(Message, frozen=True, tag="hand_over"):
-    """Let another replica lead. To the primary of `view`. `by` says who asks, for the history."""
+    """Ask the primary of `view` to hand over to slot `to`.
+
+    `by` names the operator in the history.
+    """
 
     group_id: Identity
     view: Number
     to: Slot
     grace_ms: Annotated[int, msgspec.Meta(ge=0, le=GRACE_MS_MAX)] = int(HANDOVER_GRACE_S * 1000)
-    """How long step functions that run may take to end; nothing new begins meanwhile."""
+    """How long running step functions may take to finish. No new work starts meanwhile."""
     by: Text = ""
 
 
 class LeaveView(Message, frozen=True, tag="leave_view"):
-    """Suspect the primary of `view` now. To its backups; a quorum of them moves on."""
+    """Ask a backup to suspect the primary of `view` now. A quorum of them starts a view change."""
 
     group_id: Identity
     view: Number
@@ -150,7 +156,10 @@ class LeaveView(Message, frozen=True, tag="leave_view"):
 
 
 class GiveUp(Message, frozen=True, tag="give_up"):
-    """Let the log end before a batch that nobody can decide about. To all who are there."""
+    """Let the log end before a batch that blocks the view change.
+
+    Sent to all reachable replicas.
+    """
 
     group_id: Identity
     op: Number
@@ -159,7 +168,7 @@ class GiveUp(Message, frozen=True, tag="give_up"):
 
 
 class Drain(Message, frozen=True, tag="drain"):
-    """You are about to be stopped: do not lead. Or with False, you may lead again."""
+    """Keep a replica that is about to be stopped from leading, or with False allow it again."""
 
     group_id: Identity
     is_drained: bool = True
@@ -188,72 +197,72 @@ Question = (
     | Drain
 )
 
-# ---------------------------------------------------------------- answers
+# ---------------------------------------------------------------- replies
 
 
 class PeerStanding(Message, frozen=True):
-    """Another replica, as the one that answers sees it."""
+    """A peer, as the replying replica sees it."""
 
     slot: Slot
     is_connected: bool = False
     heard_ms: Number | None = None
-    """How long ago it said something; None for never."""
+    """The time since its last message, or None if there was none."""
     durable_op: Number | None = None
-    """How far its disk holds the log of this view. Only the primary is told."""
+    """Its durable op in this view. Only the primary knows it."""
     lag_ops: Number | None = None
     lag_bytes: Number | None = None
     lag_ms: Number | None = None
     """Age of the oldest batch that its disk does not hold; 0 when there is none."""
     fault: Text = ""
-    """Why it does not speak for its member any more, in its own words."""
+    """The reason that it reported for being barred from the group."""
     clock_ms: int | None = None
-    """How far its wall clock is ahead of the middle one of the group. Only the primary is told."""
+    """How far its wall clock is ahead of the group's median. Only the primary knows it."""
     echo_ms: Number | None = None
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
 
 
 class Opinion(Message, frozen=True):
-    """What a member has said of a batch."""
+    """The state of an undecided batch on one member."""
 
     slot: Slot
     says: Text
 
 
 class Undecided(Message, frozen=True):
-    """A batch that the log of a view may have to hold, and that nobody can read."""
+    """A batch that blocks a view change: it may be committed, and no replica can read it."""
 
     op: Number
     hash: Annotated[bytes, msgspec.Meta(max_length=HASH_SIZE)] = b""
-    """Empty where nobody knows which batch it was."""
+    """The hash of the batch, or empty if it is unknown."""
     opinions: tuple[Opinion, ...] = ()
-    """Of those who have reported for the view."""
+    """One entry for each member that has reported its log for the view."""
     doubt_op: Number = 0
     """The last op that this replica may have acknowledged, though its log ends before it."""
 
 
 class Standing(Message, frozen=True, tag="standing"):
-    """One replica at one moment. Times are microseconds since 1970 by its own clock."""
+    """A snapshot of a replica's status. Times are microseconds since 1970 by its own clock."""
 
     cluster: Text
     name: Text
     address: Text
     version: Text
     status: Text
-    """A `Status`, or a word of a later release."""
+    """A `Status`, or a value that a later release has added."""
     at_us: Number = 0
     incarnation: Identity = b""
     group_id: Identity = b""
-    """Of the group it belongs to, or while it is blank, of the one it is reserved for."""
+    """The group that it belongs to or, while it is blank, that it is reserved for."""
     slot: Slot = 0
     epoch: Number = 0
     members: tuple[Member, ...] = ()
-    """The table that it goes by; empty while it is blank."""
+    """Its current member table, or empty while it is blank."""
     view: Number = 0
     log_view: Number = 0
-    """The last view whose log it holds, hence the last one that it was normal in."""
+    """The last view whose log it installed, which is the last view it was in status normal in."""
     view_since_us: Number = 0
     is_leading: bool = False
-    """It leads its view, and everything that it inherited is committed."""
+    """Whether it is the primary and every batch that it inherited is committed."""
     is_abdicated: bool = False
     is_repairing: bool = False
     head_op: Number = 0
@@ -261,37 +270,37 @@ class Standing(Message, frozen=True, tag="standing"):
     commit_op: Number = 0
     peers: tuple[PeerStanding, ...] = ()
     stopped: Text = ""
-    """Why it has stopped for good."""
+    """Why it has stopped permanently, if it has."""
     has_log: bool = False
-    """It is blank but for the log of an engine that ran alone, with which a group may begin."""
+    """Whether it is blank but has a standalone engine's log, from which a group can start."""
     is_drained: bool = False
-    """It was told not to lead."""
+    """Whether an operator has drained it, so that it avoids leading."""
     coming: tuple[Member, ...] = ()
-    """Of a primary: who is to be a member as soon as it has the log."""
+    """On the primary, the learners that will become members once they have caught up."""
     learners: tuple[PeerStanding, ...] = ()
-    """How far those are, by the slot that each is to have."""
+    """The progress of those learners, each under the slot that it will get."""
     named: Annotated[tuple[Text, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
-    """Of a replica that is blank: the addresses of its group, by the application's code."""
+    """On a blank replica, the addresses of the group as configured in the application."""
     undecided: Undecided | None = None
-    """Why the view that it is to lead does not begin."""
+    """The batch that blocks the view that this replica should lead."""
     clock_ms: int | None = None
-    """How far its own wall clock is ahead of the middle one; only a primary knows."""
+    """How far its wall clock is ahead of the group's median. Only the primary knows it."""
     is_full: bool = False
     """Its disk has no room for new work."""
     repaired: Number = 0
-    """So many damaged batches and copies of its superblock are whole again since it was started."""
+    """How many damaged batches and superblock copies it has repaired since it started."""
     repaired_at_us: Number = 0
-    """When the last of them was."""
+    """The time of the last repair."""
     is_disputed: bool = False
     """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
     is_store_stuck: bool = False
-    """Its run store is far behind and gets nowhere (RS-24)."""
+    """Whether its run store is far behind and makes no progress (RS-24)."""
     refused: dict[Text, Number] = {}
-    """Connections that were refused, by it or to it, since it was started; by reason."""
+    """Refused connections, incoming and outgoing, since it started, counted by reason."""
     silence_ms: Number | None = None
-    """After so long without a word it suspects its primary."""
+    """How long it waits for a message before it suspects its primary."""
     quorum_ms: Number | None = None
-    """After so long without a quorum it stops acting as one."""
+    """How long it keeps acting as primary without a quorum."""
     backoff_ms: Number = 0
     """The silence timeout that back-off has set, or 0. `silence_ms` includes it."""
     readable_level: Level = INITIAL_LEVEL
@@ -301,7 +310,7 @@ class Standing(Message, frozen=True, tag="standing"):
 
 
 class ViewBegun(Message, frozen=True):
-    """A view that began on a replica. `cause` is a word; `took_ms` since the view before."""
+    """A view that began on a replica, why, and how long after it left the previous view."""
 
     view: Number
     primary: Slot
@@ -309,42 +318,42 @@ class ViewBegun(Message, frozen=True):
     cause: Text
     took_ms: Number
     views_failed: Number = 0
-    """So many views in between never began here."""
+    """How many views in between never began here."""
     by: Text = ""
 
 
 class History(Message, frozen=True, tag="history"):
-    """Views, the oldest first, as far back as the replica remembers."""
+    """The views that the replica remembers, oldest first."""
 
     views: tuple[ViewBegun, ...]
 
 
 class Reserved(Message, frozen=True, tag="reserved"):
-    """The replica is kept for the slot, durably."""
+    """The replica has durably reserved itself for the slot."""
 
     incarnation: Identity
 
 
 class Founded(Message, frozen=True, tag="founded"):
-    """The replica belongs to the group, durably, and joins it."""
+    """The replica has durably recorded its group, and is joining it."""
 
     head: BatchId = BatchId()
-    """The last batch of its log: the group begins with that of slot 0."""
+    """The head of its log. The group begins with the log of slot 0."""
     shard_count: Number = SHARD_COUNT
 
 
 class Released(Message, frozen=True, tag="released"):
-    """The replica is as blank as before."""
+    """The reservation is cancelled."""
 
 
 class Replaced(Message, frozen=True, tag="replaced"):
-    """The learners are members, or the format level is raised, for good."""
+    """The change is committed: the learners are members, or the format level is raised."""
 
     epoch: Number
 
 
 class CutOff(Message, frozen=True):
-    """A step function that did not end before its primary handed over. It runs again."""
+    """A step function that did not finish before its primary handed over. It will run again."""
 
     run: str
     """Workflow id and ordinal."""
@@ -352,11 +361,11 @@ class CutOff(Message, frozen=True):
 
 
 class Begun(Message, frozen=True, tag="begun"):
-    """The replica does it now; what comes of it shows in its standing."""
+    """The replica has started the operation. Its `Standing` will show the result."""
 
     cut_off: tuple[CutOff, ...] = ()
     note: Text = ""
-    """What else people should know."""
+    """Additional information for the operator."""
 
 
 class RunsAnswer(Message, frozen=True, tag="runs"):
@@ -366,37 +375,37 @@ class RunsAnswer(Message, frozen=True, tag="runs"):
 
 
 class No(Message, frozen=True, tag="no"):
-    """It did nothing. `reason` is a `NoReason` or a later word, `text` is for people."""
+    """The request was refused. `reason` is a `NoReason` or a newer value; `text` is for display."""
 
     reason: Text
     text: Text
 
 
 class NoReason(StrEnum):
-    """Why nothing was done. The values are on the wire: never rename one."""
+    """Why a request was refused. The values are on the wire: never rename one."""
 
     RESERVED = "reserved"
-    """For another group."""
+    """The replica is reserved for another group."""
     NOT_BLANK = "not_blank"
     NOT_RESERVED = "not_reserved"
     OTHER_GROUP = "other_group"
     OTHER_VIEW = "other_view"
-    """Another view goes on by now: look again."""
+    """The view has changed. Read the status again."""
     NOT_LEADING = "not_leading"
     LEADING = "leading"
-    """It is the primary of the view that it is to leave."""
+    """The replica is the primary of the view that it was asked to leave."""
     OTHER_EPOCH = "other_epoch"
-    """The members are others by now: look again."""
+    """The members have changed. Read the status again."""
     CHANGING = "changing"
-    """Other members are on their way already."""
+    """Another change of members is in progress."""
     NOT_NEAR = "not_near"
-    """In the time given not all learners have come near the log. The members stay as they are."""
+    """Not all learners caught up in time. The members are unchanged."""
     LEVEL_NOT_READ = "level_not_read"
-    """A replica does not read the format level, or is not connected and so not known to."""
+    """A replica cannot read the format level, or is disconnected so that its level is unknown."""
     BAD_TABLE = "bad_table"
     NOT_UNDERSTOOD = "not_understood"
     NOT_OPEN = "not_open"
-    """No view change waits for anybody's word."""
+    """No view change is waiting for an operator's decision."""
     NOT_SERVING = "not_serving"
     """The replica's engine is not open."""
     FAILED = "failed"
@@ -406,15 +415,15 @@ Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun |
 
 
 encode: Callable[[Question | Answer], bytes] = msgspec.msgpack.Encoder().encode
-"""Return the body of the frames that carry a message."""
+"""Encode a request or a reply as a frame body."""
 _decode_answer: Callable[[Body], Answer] = body_decoder(Answer)
 decode_question: Callable[[Body], Question] = body_decoder(Question)
-"""Return a question. Raises `BadFrame` on foreign bytes."""
+"""Decode a request. Raises `BadFrame` on invalid bytes."""
 
 
 def decode_answer(body: Body) -> Answer:
-    """Return an answer. Raises `BadFrame` on foreign bytes."""
+    """Decode a reply. Raises `BadFrame` on invalid bytes."""
     answer = _decode_answer(body)
     if isinstance(answer, Standing) and answer.members and not is_table(answer.members):
-        raise BadFrame(FrameFault.BAD_BODY, "its table of members is none")
+        raise BadFrame(FrameFault.BAD_BODY, "the member table in the reply is invalid")
     return answer

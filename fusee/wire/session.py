@@ -1,18 +1,18 @@
-"""One connection between two replicas, without the connection: bytes in, events and bytes out.
+"""The state machine of one connection to a replica. It takes and returns bytes, and does no I/O.
 
     caller     start ──Hello──>
     listener            ──────> answer ──Welcome──>  then messages both ways
                                        ──Refused──>  then nothing
 
-An operator's command uses the same listener. Once it is let in the session has done its part:
-`visitor` is set, and what follows is read by `fusee.io.visits`.
+Operator commands use the same listener. Once an operator is admitted, the session sets `visitor`
+and stops reading, and `fusee.io.visits` takes over.
 
-On a connection for calls a message is bytes that only applications understand. They come as they
-were framed: `opened` takes them out, on the thread that has the time.
+On a connection for calls, the session returns frame bodies unverified. The application's thread
+verifies them with `opened`, so that large payloads do not delay the node thread.
 
-A session believes nothing: what is no frame, too large, out of turn, damaged, or no message of
-the protocol ends it with a named fault. The driver sends `take_output()`, and hangs up once
-`is_over`; whoever called tries again later, since the protocol repeats what matters.
+A frame that is invalid, too large, unexpected or corrupt ends the session with a named fault. The
+driver sends `take_output()` and closes the connection once `is_over` is set. The caller reconnects
+later, and the protocol resends whatever matters.
 """
 
 from __future__ import annotations
@@ -52,16 +52,16 @@ if TYPE_CHECKING:
 
 CHECKSUM_SIZE = 8
 Heard = AnyMessage | bytes
-"""A message of the protocol, or the body of a call's frame."""
+"""A decoded protocol message, or the unverified body of a call frame."""
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """Why a session is over. `reason` is a word for counters, `text` is for people."""
+    """Why a session ended. `reason` is a label for metrics, and `text` is for display."""
 
     reason: FrameFault | Refusal
     text: str
     is_refusal_of_theirs: bool = False
-    """The other side has refused; this one would have gone on."""
+    """Whether the peer refused the connection, rather than this replica."""
 
 
 _KIND_FOR = {Purpose.PROTOCOL: FrameKind.MESSAGE, Purpose.CALLS: FrameKind.CALL}
@@ -72,7 +72,7 @@ _decode_answer: Callable[[Body], Welcome | Refused] = body_decoder(Welcome | Ref
 
 
 class Session:
-    """Either side of one connection. `peer` is known once both have agreed."""
+    """One side of a connection, caller or listener. `peer` is set once the handshake succeeds."""
 
     def __init__(
         self,
@@ -82,15 +82,15 @@ class Session:
         wants: int | None = None,
         purpose: Purpose = Purpose.PROTOCOL,
     ) -> None:
-        """`wants` is the slot that is called; None on the listening side.
+        """Create a session that calls the slot `wants`, or that listens if `wants` is None.
 
-        `names` are the subjectAltNames of the other's certificate, None without TLS.
+        `names` are the subjectAltNames of the peer's certificate, or None without TLS.
         """
         self.peer: Peer | None = None
         self.visitor: AdminHello | None = None
         self.ended: Ended | None = None
         self.me = me
-        """By this the other is judged: who goes by another table later says so here."""
+        """The identity that the peer is checked against. The driver updates it in a new epoch."""
         self._names = names
         self._wants = wants
         self._purpose = purpose
@@ -101,20 +101,20 @@ class Session:
 
     @property
     def is_over(self) -> bool:
-        """Whether to hang up, once the output is sent."""
+        """Whether the driver should close the connection after it has sent the output."""
         return self.ended is not None
 
     def may_be(self, number: int) -> bool:
-        """Whether the other's certificate serves for a number, by the table of now."""
+        """Return whether the peer's certificate is valid for `number` in the current table."""
         return check_certificate(self.me, number, self._names) is None
 
     def take_output(self) -> bytes:
-        """Return what is to be sent now, and forget it."""
+        """Return the bytes to send, and clear the output buffer."""
         output, self._output = b"".join(self._output), []
         return output
 
     def receive(self, data: bytes) -> list[Heard]:
-        """Take bytes that have come; return the messages that are whole now, in order."""
+        """Process received bytes, and return the messages that are now complete, in order."""
         if self.ended is not None:
             return []
         heard: list[Heard] = []
@@ -135,12 +135,12 @@ class Session:
         return heard
 
     def take_decoder(self) -> FrameDecoder:
-        """Return what has come behind a visitor's hello, for whoever reads on."""
-        assert self.visitor is not None, "nobody reads a replica's frames but its session"
+        """Return the decoder, with any bytes after an operator's hello, for the next reader."""
+        assert self.visitor is not None, "only an operator's connection is handed over"
         return self._decoder
 
     def finish(self) -> None:
-        """The stream has ended."""
+        """Signal the end of the stream. A partial frame ends the session with a fault."""
         if self.is_over:
             return
         try:
@@ -148,7 +148,7 @@ class Session:
         except BadFrame as bad:
             self.ended = Ended(bad.fault, str(bad))
 
-    # ------------------------------------------------------------ the hello
+    # ------------------------------------------------------------ the handshake
 
     def _greet(self, kind: FrameKind, body: bytes) -> None:
         if kind is not FrameKind.HELLO:
@@ -220,12 +220,12 @@ def message_frame(group_id: bytes, message: bytes) -> bytes:
 
 
 def call_frame(group_id: bytes, said: bytes) -> bytes:
-    """Return the frame that carries what an application says to another one."""
+    """Return the frame that carries a forwarded call or its reply."""
     return encode_frame(FrameKind.CALL, _new_checksum(said, key=group_id).digest(), said)
 
 
 def opened(group_id: bytes, body: bytes) -> memoryview:
-    """Return what a frame between replicas carries. Raises `BadFrame` if it is damaged."""
+    """Verify a frame body's keyed checksum and return the rest. Raises `BadFrame` on a mismatch."""
     data = memoryview(body)[CHECKSUM_SIZE:]
     if body[:CHECKSUM_SIZE] != _new_checksum(data, key=group_id).digest():
         raise BadFrame(FrameFault.DAMAGED)

@@ -1,4 +1,4 @@
-"""Whether what somebody sends as a table of members can be one."""
+"""Validate a member table that was received over the network."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def is_table(members: tuple[Member, ...]) -> bool:
-    """Whether this can be a table of members: one for each slot, and no two alike."""
+    """Return whether the table has a valid size, one member per slot, and no duplicates."""
     return (
         len(members) in GROUP_SIZES
         and [member.slot for member in members] == list(range(len(members)))
@@ -22,7 +22,7 @@ def is_table(members: tuple[Member, ...]) -> bool:
 
 
 def has_room(members: tuple[Member, ...], new: Member) -> bool:
-    """Whether a table may have this row in its slot, or behind the others."""
+    """Return whether `new` can replace the member in its slot, or be added, without a duplicate."""
     others = [member for member in members if member.slot != new.slot]
     return is_table(members) and _differ((*others, new))
 

@@ -2,9 +2,9 @@ DESCRIPTION = "A primary without a quorum goes on sending heartbeats (SD-1)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = """\
     if now_ns <= since_ns + abdicate_ns:
-        # SD-1"""
+        # Past this deadline"""
 INSTEAD = """\
     if True:
-        # SD-1"""
+        # Past this deadline"""
 LEVEL = "protocol"
 SCENARIO = "a_lone_primary_is_silent"

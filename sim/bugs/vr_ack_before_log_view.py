@@ -1,7 +1,7 @@
 DESCRIPTION = "A member acknowledges in a view before the superblock says whose log it holds (G-2)."
 MODULE = "fusee.vr.installing"
 FRAGMENT = """\
-        _adopt(state, job, (), ready)  # The own log is that log, to the byte.
+        _adopt(state, job, (), ready)  # The local log is already identical to the new one.
 """
 INSTEAD = """\
         _adopt(state, job, (), ready)

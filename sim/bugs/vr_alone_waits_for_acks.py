@@ -1,6 +1,6 @@
 DESCRIPTION = "A group of one waits for acks of what its log holds, and nobody gives any (N-2)."
 MODULE = "fusee.vr.installing"
-FRAGMENT = "    decide(state)  # Alone the own disk is the quorum, and nobody's ack will follow.\n"
+FRAGMENT = "    decide(state)  # In a group of one, no ack will arrive to trigger the commit.\n"
 INSTEAD = ""
 LEVEL = "protocol"
 SCENARIO = "one_member_becomes_three"

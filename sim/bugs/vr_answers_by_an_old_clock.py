@@ -1,6 +1,6 @@
 DESCRIPTION = "A backup answers its new primary for the last one's heartbeats, by that one's clock."
 MODULE = "fusee.vr.view_change"
-FRAGMENT = "    state.echo_ns = 0  # By the clock of the last primary.\n"
+FRAGMENT = "    state.echo_ns = 0  # It was a time on the previous primary's clock.\n"
 INSTEAD = ""
 LEVEL = "protocol"
 SCENARIO = "old_answers_are_to_an_old_clock"

@@ -2,7 +2,7 @@ DESCRIPTION = "A member that hears twice how a view begins installs its log twic
 MODULE = "fusee.vr.installing"
 FRAGMENT = """\
     if state.job is not None:
-        return  # A second one while the first is being installed.
+        return  # A duplicate: the first StartView is being installed.
 """
 INSTEAD = ""
 LEVEL = "protocol"

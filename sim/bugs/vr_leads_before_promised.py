@@ -1,7 +1,7 @@
 DESCRIPTION = "A primary orders batches before the superblock says that it leads (G-4)."
 MODULE = "fusee.vr.installing"
 FRAGMENT = """\
-        _adopt(state, job, (), ready)  # The own log is that log, to the byte.
+        _adopt(state, job, (), ready)  # The local log is already identical to the new one.
 """
 INSTEAD = """\
         _adopt(state, job, (), ready)

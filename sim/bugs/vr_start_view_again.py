@@ -4,7 +4,7 @@ FRAGMENT = """\
     if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:
         return
     if state.job is not None:
-        return  # A second one while the first is being installed.
+        return  # A duplicate: the first StartView is being installed.
 """
 INSTEAD = """\
     if message.view != state.view or state.job is not None or state.is_primary:

@@ -94,7 +94,7 @@ def test_of_a_log_that_has_lost_data_it_says_what_is_known_and_then_refuses(fuse
 
     assert (done.exit_code, shown.exit_code) == (5, 5)
     assert 0 < facts["head_op"] < whole["head_op"]
-    assert f"whole up to op {facts['head_op']};" in facts["refusal"]
+    assert f"intact up to op {facts['head_op']};" in facts["refusal"]
     assert facts["refusal"] in done.stderr
     assert (facts["segments"][0], facts["store_op"]) == (whole["segments"][0], whole["store_op"])
     assert f"batches 1 to {facts['head_op']} could be read" in shown.stdout

@@ -103,7 +103,9 @@ def test_a_batch_that_cannot_be_read_is_an_error_of_the_disk_and_no_loss():
     disk = Flaky(opened, 3)
     disk.times = 100
 
-    with pytest.raises(OSError, match=r"op 3: .* cannot be read now: .*proves no loss") as failed:
+    with pytest.raises(
+        OSError, match=r"op 3: .* cannot be read now: .*may still be intact"
+    ) as failed:
         opened.log.read(1, 1 << 30)
     assert failed.value.errno == errno.EIO
     disk.times = 0
@@ -116,7 +118,7 @@ def test_a_batch_that_reads_otherwise_each_time_is_an_error_of_the_disk_and_no_l
     disk = Flaky(opened, 3)
     disk.how, disk.times = noise, 100
 
-    with pytest.raises(OSError, match=r"op 3: the disk returned other bytes.*proves no loss"):
+    with pytest.raises(OSError, match=r"op 3: the disk returned other bytes.*may still be intact"):
         opened.log.read(1, 1 << 30)
 
 

@@ -104,7 +104,7 @@ def test_a_segment_of_another_directory_is_refused():
     device = opened.device.copy()
     image = device.content[segment_name(2)]
     image[:DATA_START] = device.content[segment_name(1)][:DATA_START]
-    with pytest.raises(DirectoryRefused, match="another place"):
+    with pytest.raises(DirectoryRefused, match="another directory"):
         list(LogScan(device.read, device.files(), opened.log.superblock).batches())
 
 

@@ -20,7 +20,7 @@ def test_a_lone_log_does_not_end_at_a_frame_that_came_back():
 
     log.lose_unit(*range(BLOCK_UNITS))
 
-    assert "another frame" in str(lost(log))
+    assert "the disk lost a write" in str(lost(log))
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])
@@ -41,5 +41,5 @@ def test_a_member_does_not_deny_what_it_wrote_behind_a_frame_that_came_back(is_d
 
     log = MemberLog(device)
 
-    assert "another frame" in log.opened.rebuilt_for
+    assert "the disk lost a write" in log.opened.rebuilt_for
     assert log.batches == batches

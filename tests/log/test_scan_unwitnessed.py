@@ -62,7 +62,7 @@ def test_a_whole_batch_behind_a_damaged_seal_is_never_dropped(byte):
     file, offset, _ = log.device.writes[-1]
     log.opened.append(100)
     log.device.flip(file, offset + byte)
-    with pytest.raises(AcknowledgedDataLost, match="the next batch lies whole behind it"):
+    with pytest.raises(AcknowledgedDataLost, match="the next batch follows it intact"):
         log.reopen()
 
 

@@ -126,7 +126,7 @@ def test_a_table_has_one_member_a_slot_and_no_two_alike(members):
     assert is_table(table())
     assert not is_table(members)
     if members:
-        with pytest.raises(BadFrame, match="table of members"):
+        with pytest.raises(BadFrame, match="member table"):
             decode_answer(encode(standing(0, members=members)))
 
 
