@@ -1,0 +1,1 @@
+"""A Django project that activates a new account, or deletes it if nobody confirms it."""

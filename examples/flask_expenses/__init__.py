@@ -1,0 +1,1 @@
+"""A Flask application that pays expense claims once a manager has approved them."""
