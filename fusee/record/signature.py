@@ -88,6 +88,9 @@ class CallSignature:
     `TypeError` as the call itself would, or `EncodeError`, which is one.
     """
 
+    _may_supply_leading = False
+    """Whether a decorator may fill in the first positional parameters."""
+
     def __init__(
         self,
         fn: Callable[..., Any],
@@ -265,7 +268,10 @@ class CallSignature:
                     continue
                 if param.key in layout and param.default is Parameter.empty:
                     raise self._missing(param)
-                if needs_position and layout.get(param.key):  # It was added since.
+                precedes_rest = has_rest and param.default is not Parameter.empty
+                is_supplied = not args and self._may_supply_leading
+                if needs_position and (param.key in layout or (precedes_rest and not is_supplied)):
+                    # It was added since, and later arguments must keep their places.
                     args.append(self._copy(param, param.default))
                 else:
                     has_gap = has_gap or layout.get(param.key, False)
@@ -417,6 +423,8 @@ class DecoratedSignature(CallSignature):
     matched to a part of them. The match decides only under which names and types the arguments are
     recorded: the decorator always gets the call as it was made.
     """
+
+    _may_supply_leading = True
 
     def __init__(self, fn: Callable[..., Any], wrappers: Sequence[Any]) -> None:
         super().__init__(fn, skip_first=False)
