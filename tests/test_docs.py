@@ -11,7 +11,7 @@ ROOT = Path(__file__).parent.parent
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 PAGES += [ROOT / folder / "README.md" for folder in ("tests", "bench", "sim", "tla", "cluster")]
 PAGES += sorted((ROOT / "cluster").glob("*/README.md"))
-PAGES += [ROOT / "ansible/README.md", ROOT / "examples/shop/README.md"]
+PAGES += [ROOT / "ansible/README.md", *sorted((ROOT / "examples").glob("*/README.md"))]
 SOURCES = sorted((ROOT / "fusee").rglob("*.py"))
 
 LINK = re.compile(r"\]\(([^)#:\"]+)\)")

@@ -55,6 +55,16 @@ def test_the_workflow_of_the_guide_runs(tmp_path: Path) -> None:
 
 
 @pytest.mark.real
+@pytest.mark.parametrize(
+    ("page", "output"), [("docs/sync.md", "HELLO, ADA"), ("docs/step-functions.md", "3")]
+)
+def test_the_script_of_a_page_runs(tmp_path: Path, page: str, output: str) -> None:
+    (tmp_path / "script.py").write_text(program(page))
+
+    assert output_of(tmp_path, "script.py") == [output]
+
+
+@pytest.mark.real
 def test_the_web_application_of_the_guide_serves(tmp_path: Path) -> None:
     pytest.importorskip("starlette")
     (tmp_path / "shop.py").write_text(program("README.md").replace('"10m"', '"10ms"'))
