@@ -18,7 +18,7 @@ from fusee.record.group import decode_records, encode_group, encode_records
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, Scheduled, Started
 from tests.support import children
 from tests.support.aio import in_loop
-from tests.support.worlds import groups_of, opened
+from tests.support.worlds import groups_of, opened, records_in
 
 TURNS = 12
 
@@ -62,6 +62,16 @@ async def log_of(code):
     return world.log
 
 
+def until_called(log, position):
+    """Return what a crash leaves of a log just after an operation was called."""
+    for count in range(1, len(log) + 1):
+        if any(
+            type(it) is Scheduled and it.position == position for _, it in records_in(log[:count])
+        ):
+            return log[:count]
+    raise AssertionError(f"position {position} was never called")
+
+
 def rewritten(log, change):
     """Return a log in which `change` has replaced each record."""
 
@@ -81,7 +91,7 @@ async def test_an_unfinished_step_gets_its_recorded_input_although_the_code_has_
     log, old, new = await log_of(chat), await answers("old"), await answers("new")
 
     for called in range(1, TURNS + 1):
-        async with opened(changed_chat, log=log[: 1 + called]) as world:
+        async with opened(changed_chat, log=until_called(log, called)) as world:
             result = await world.finish(world.engine.get(changed_chat, "w").result())
 
         assert result == old[:called] + new[called:]
@@ -106,7 +116,7 @@ async def test_a_delta_that_does_not_fit_holds_its_run():
         is_base = type(record) is Scheduled and record.position == 4
         return replace(record, input=record.input.replace(b"a", b"b")) if is_base else record
 
-    async with opened(chat, log=rewritten((await log_of(chat))[:8], damage)) as world:
+    async with opened(chat, log=rewritten(until_called(await log_of(chat), 7), damage)) as world:
         await world.settle()
         held = world.held("w")
 
