@@ -273,8 +273,8 @@ def _refused_group(me: Self, hello: Hello) -> Refused | None:
     if not me.members:
         return Refused(
             Refusal.NOT_INITIALISED,
-            "this replica belongs to no group yet. `fusee cluster status` prints the command that"
-            " lets it join, which is `fusee cluster replace` if it has lost its disk",
+            "this replica belongs to no group yet. If it has lost its disk, run `fusee cluster"
+            " replace`. Only if `fusee cluster init` or `grow` was cut off, run that again",
         )
     if hello.group_id != me.group_id:
         return Refused(
