@@ -12,9 +12,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+import fusee
+from fusee import Context, Engine, QueryFailed, RetriesExhausted, Retry, WorkflowFailed
 from fusee.base.format_levels import call_at_level
+from tests.embed.test_group_calls import three
 from tests.support import error_fields as app
-from tests.support.failures import round_trip, views_of
+from tests.support.aio import in_loop
+from tests.support.failures import proceed, raise_it, raised_by, round_trip, views_of
 
 TEXTS = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="?&@"), max_size=8)
 KEYS = st.one_of(
@@ -139,3 +143,50 @@ def test_a_frozen_dataclass_is_an_error_like_any_other():
 
     for seen in views_of(fail):
         assert dataclasses.astuple(seen) == (app.Reason.FUNDS,)
+
+
+def decline():
+    raise app.Declined(reason={app.Reason.FUNDS: [app.Detail(3), KeyError("k")]})
+
+
+@fusee.workflow
+async def declines(ctx: Context) -> None:
+    ctx.on_query(raise_it)(decline)
+    await ctx.wait_for(proceed)
+    decline()
+
+
+@in_loop
+async def test_a_caller_on_a_backup_gets_the_fields_of_an_error():
+    async with three(declines) as (_, (_, backup, _)):
+        run = await backup.engine.start(declines, "run")
+        with pytest.raises(QueryFailed) as queried:
+            await run.query(raise_it)
+        await run.signal(proceed)
+        with pytest.raises(WorkflowFailed) as failed:
+            await run.result()
+
+    for seen in (queried.value.__cause__, failed.value.__cause__):
+        assert visible(seen) == visible(raised_by(decline))
+
+
+@fusee.step(process=True, retry=Retry(2, initial="1ms"))
+def decline_in_a_worker() -> None:
+    decline()
+
+
+@fusee.workflow
+async def uses_a_worker(ctx: Context) -> None:
+    await ctx.step(decline_in_a_worker)
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@in_loop
+async def test_the_last_error_of_a_worker_process_keeps_its_fields():
+    async with Engine.open(":memory:", workflows=[uses_a_worker]) as engine:
+        with pytest.raises(WorkflowFailed) as failed:
+            await engine.run(uses_a_worker, "run")
+
+    assert isinstance(failed.value.__cause__, RetriesExhausted)
+    assert visible(failed.value.__cause__.last) == visible(raised_by(decline))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import gc
 import json
 import socket
 import sqlite3
@@ -10,6 +11,7 @@ import subprocess
 import sys
 import urllib.error
 import urllib.request
+from types import SimpleNamespace
 from typing import Literal
 
 import httpx
@@ -19,6 +21,7 @@ import requests
 import sqlalchemy
 import tenacity
 import urllib3
+from botocore.errorfactory import ClientExceptionsFactory
 from pydantic_core import PydanticCustomError
 
 from fusee.record.failure import encode_failure
@@ -265,6 +268,26 @@ def test_except_star_sorts_the_errors_of_several_libraries(client, address):
 
 
 # ---------------------------------------------------------------- botocore and Django
+
+
+def test_a_living_botocore_client_still_matches_after_many_short_sessions():
+    service = SimpleNamespace(
+        service_name="shop", metadata={}, error_shapes=[SimpleNamespace(name="Gone", error_code="")]
+    )
+
+    def new_session():
+        return ClientExceptionsFactory().create_client_exceptions(service)
+
+    error = round_trip(new_session().Gone({}, "Get"))
+    for number in range(600):
+        exceptions = new_session()
+        if number == 200:
+            living = exceptions
+        if number % 50 == 0:
+            gc.collect()
+
+    assert isinstance(error, living.Gone)
+    assert len(type(error).__bases__) < 300
 
 
 @pytest.mark.real
