@@ -278,7 +278,7 @@ def sync_directory_of(connection: sqlite3.Connection) -> None:
     SQLite flushes the directory of a new WAL with a plain fsync, even under `PRAGMA fullfsync`.
     That is enough on other systems.
     """
-    if sys.platform == "darwin" and isinstance(connection, Connection) and connection.directory:
+    if isinstance(connection, Connection) and connection.directory and sys.platform == "darwin":
         sync_directory(connection.directory)
 
 
