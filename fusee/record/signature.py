@@ -32,7 +32,7 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.payload import Codec, codec_for, encode_error, register_classes, too_large
-from fusee.record.plan import Misfit, Unfit
+from fusee.record.plan import Misfit, Unfit, class_of
 from fusee.record.scalars import write
 from fusee.record.tags import ANY
 
@@ -516,7 +516,7 @@ def layers_of(fn: Any) -> list[Any]:
         elif hasattr(fn, "__wrapped__"):
             fn = fn.__wrapped__
         else:
-            call = None if isinstance(fn, type) else getattr(type(fn), "__call__", None)  # noqa: B004
+            call = None if isinstance(fn, type) else class_of(fn).__call__
             fn = call if isinstance(call, types.FunctionType) else None
     return layers
 

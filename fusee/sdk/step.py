@@ -131,7 +131,7 @@ def step(
             return fix(cast("F", functools.partial(target)))
         with contextlib.suppress(AttributeError, TypeError, ValueError):
             delattr(function, SPEC)  # It was built from the earlier options.
-        return cast("F", target)
+        return target
 
     return fix if fn is None else fix(fn)
 
