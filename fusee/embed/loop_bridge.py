@@ -11,6 +11,7 @@ import atexit
 import concurrent.futures
 import functools
 import importlib
+import sys
 import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol, TypeVar
@@ -36,6 +37,8 @@ LOOP_CHECK_S = 0.5
 LOCK_RETRY_S = 0.1
 THREAD_END_S = 5.0
 """How long to wait for the loop's thread, which a step that ignores cancellation can keep alive."""
+STARTS_THREADS_AT_EXIT = not (3, 12) <= sys.version_info[:3] < (3, 12, 3)
+"""Python 3.12.0 to 3.12.2 refuse to start a thread once the main thread has ended."""
 
 
 class Openable(Protocol):
@@ -199,6 +202,9 @@ class EngineThread:
                 runner.run(asyncio.wait((self._task,)))
         except (SystemExit, KeyboardInterrupt) as error:
             LOGGER.critical("a step raised %r, which has closed the engine", error)
+        except RuntimeError:  # The runner ends the loop's thread pool from a new thread.
+            if STARTS_THREADS_AT_EXIT:
+                raise
         finally:
             self._on_done(self._task)
 
@@ -250,6 +256,7 @@ def _install_exit_hook() -> None:
 def _close_all() -> None:
     for thread in tuple(_open_threads):
         try:
-            thread.close()
+            # A step that is cut off runs again. One that is refused a thread would fail for good.
+            thread.close(None if STARTS_THREADS_AT_EXIT else 0)
         except Exception as error:
             LOGGER.error("closing the engine at exit failed: %r", error)

@@ -16,6 +16,7 @@ import pytest
 import fusee
 from fusee import Context, Engine, Query, Signal, SyncEngine, SyncRun, workflow
 from fusee.embed.calls import EngineCalls
+from fusee.embed.loop_bridge import STARTS_THREADS_AT_EXIT
 from tests.support.aio import in_loop
 from tests.support.children import environment
 
@@ -206,12 +207,12 @@ PRELUDE = """
 import asyncio, os, sys, threading
 import fusee
 
-began = threading.Event()
+began, is_first = threading.Event(), True
 
 async def work(is_stuck: bool) -> str:
     began.set()
     print("began", flush=True)
-    while is_stuck or not engine.life.core.draining:
+    while is_first and (is_stuck or not engine.life.core.draining):
         await asyncio.sleep(0.01)
         if is_stuck and engine.life.core.draining:
             print("draining", flush=True)
@@ -224,7 +225,7 @@ async def job(ctx, is_stuck: bool) -> str:
 
 engine = fusee.Engine.open("data", workflows=[job], drain="5m")
 """
-RESULT = "with engine: print(engine.sync.get(job, 'j').result())"
+RESULT = "is_first = False\nwith engine: print(engine.sync.get(job, 'j').result())"
 
 
 def script(folder: Path, text: str) -> subprocess.Popen[str]:
@@ -250,8 +251,14 @@ def interrupt_after(process: subprocess.Popen[str], line: str) -> None:
 def test_a_process_that_ends_without_closing_lets_its_steps_finish(tmp_path: Path) -> None:
     text = "engine.sync.open(); engine.sync.start(job, 'j', False); began.wait()"
 
-    assert script(tmp_path, text).communicate() == ("began\n", "")
-    assert script(tmp_path, RESULT).communicate() == ("done\n", "")
+    _, errors = script(tmp_path, text).communicate()
+    again = script(tmp_path, RESULT).communicate()
+
+    if STARTS_THREADS_AT_EXIT:
+        assert (errors, again) == ("", ("done\n", ""))
+    else:
+        assert "Traceback" not in errors
+        assert again == ("began\ndone\n", "")
 
 
 @pytest.mark.real
