@@ -31,10 +31,9 @@ from fusee.io.attempt import tell_cut_off
 from fusee.io.step_runner import StepRunner
 from fusee.io.wakeup import wake_loop
 from fusee.journal.machine import JournalLimits
-from fusee.loop.gather import install_gather
 from fusee.loop.illegal import refuse
-from fusee.loop.ordered import check_ordered_set, install_ordered_set
-from fusee.loop.wait_for import install_wait_for
+from fusee.loop.install import install_run_semantics
+from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.recorded import repr_of, text_of
 from fusee.sdk.logs import logger
@@ -103,9 +102,7 @@ class Life:
 
     async def open(self) -> None:
         """Open: recover the runs, lead a new view, and let open runs go on."""
-        install_ordered_set()
-        install_wait_for()
-        install_gather()
+        install_run_semantics()
         check_ordered_set()
         assembled = self._assemble(self.surroundings.clock, self.wake_loop)
         self.assembly = assembled if isinstance(assembled, Assembly) else await assembled

@@ -10,9 +10,9 @@ at places that are the same in every replay:
     stream = pages()                     when the run's code has ended
     any                                  without a sound at eviction
 
-The first are *loose*: only the stack of that loop's frame refers to them, which is emptied when the
-loop is left. Their reference count may therefore say so. That of all others may not: a variable
-lives as long as a traceback that leads through its function, and that ends at any time.
+The first are *loose*: the code has no name for them (fusee.loop.anonymous; fusee.loop.loose for
+older runs). The reference count alone cannot say when any generator is dropped: a variable lives as
+long as a traceback that leads through its function, and that ends at any time.
 
 The hooks of `sys` are the thread's, and the host's loop has set its own. `AsyncgenHooks`
 adds one test in front of them. The finaliser stays the host's: of a run's generators only finished
@@ -27,9 +27,12 @@ from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextvars import ContextVar, copy_context
 from functools import cache
 from gc import get_referents
+from itertools import chain
 from sys import getrefcount
 from typing import TYPE_CHECKING, Any
+from weakref import ref
 
+from fusee.loop.anonymous import FRAME_OWNERS, check_anonymous, find_referrer, is_anonymous
 from fusee.loop.loose import check_loose, first_iteration, loose_iteration
 from fusee.loop.tasks import WorkflowTask
 
@@ -49,9 +52,12 @@ CLOSING: ContextVar[bool] = ContextVar("closing")
 class AsyncGens:
     """The unfinished async generators of one run, in order of first iteration."""
 
-    __slots__ = ("_all", "_left", "_prune_at", "loose")
+    __slots__ = ("_all", "_holders", "_left", "_prune_at", "is_legacy", "loose")
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_legacy: bool) -> None:
+        self.is_legacy = is_legacy
+        self._holders: dict[int, ref[Any]] = {}
+        """For each loose one by id: the code that iterates over it, or at first its task."""
         self._all: dict[AsyncGeneratorType[Any, Any], Context] = {}
         """Each with the context in which its code has begun, in which it also ends."""
         self._prune_at = _PRUNE_FIRST
@@ -63,15 +69,17 @@ class AsyncGens:
     def __len__(self) -> int:
         return len(self._all)
 
-    def add(self, agen: AsyncGeneratorType[Any, Any], *, is_loose: bool) -> None:
-        """Hold a generator that is about to be iterated for the first time."""
+    def add(self, agen: AsyncGeneratorType[Any, Any], loose_in: WorkflowTask[Any] | None) -> None:
+        """Hold a generator that is about to be iterated. `loose_in` is the task of a loose one."""
         if len(self._all) >= self._prune_at:
             self._all = {agen: self._all[agen] for agen in self.unfinished()}
             self.loose[:] = [agen for agen in self.loose if agen.ag_frame is not None]
+            self._holders = {id(agen): self._holders[id(agen)] for agen in self.loose}
             self._prune_at = max(_PRUNE_FIRST, 2 * len(self._all))
         self._all[agen] = copy_context()
-        if is_loose:
+        if loose_in is not None:
             self.loose.append(agen)
+            self._holders[id(agen)] = ref(loose_in)
 
     def unfinished(self) -> list[AsyncGeneratorType[Any, Any]]:
         """Return those that still have a frame to unwind, oldest first."""
@@ -84,14 +92,42 @@ class AsyncGens:
         self._all.clear()
         self._left.clear()
         self.loose.clear()
+        self._holders.clear()
         return taken
 
     def find_dropped(self) -> None:
         """Let those be closed whose `async for` was left."""
         in_use: list[AsyncGeneratorType[Any, Any]] = []
         for agen in self.loose:
-            (self._left if getrefcount(agen) == _refs_if_dropped() else in_use).append(agen)
+            if getrefcount(agen) == _refs_if_dropped():
+                self._left.append(agen)
+            elif agen.ag_frame is None:
+                pass
+            elif self.is_legacy or agen.ag_running or self._is_iterated(agen):
+                in_use.append(agen)
+                continue
+            else:
+                referrer = find_referrer(agen, ignored=(self._all, self.loose))
+                if referrer is None:
+                    self._left.append(agen)  # Only frames that have ended refer to it.
+                elif isinstance(referrer, FRAME_OWNERS) and _refers_to(referrer, agen):
+                    self._holders[id(agen)] = ref(referrer)
+                    in_use.append(agen)
+                    continue
+                # Else the code has kept a way to go on with it, so it stays open like a named one.
+            del self._holders[id(agen)]
         self.loose[:] = in_use
+
+    def _is_iterated(self, agen: AsyncGeneratorType[Any, Any]) -> bool:
+        """Whether a suspended frame in one of the likely places refers to a loose generator."""
+        holder = self._holders[id(agen)]()
+        if _refers_to(holder, agen):
+            return True
+        for code in chain(_used_by([holder]).values(), reversed(self._all)):
+            if isinstance(code, FRAME_OWNERS) and _refers_to(code, agen):
+                self._holders[id(agen)] = ref(code)
+                return True
+        return False
 
     def find_left(self, code: Iterable[Any]) -> None:
         """Let those be closed that neither this code iterates over nor another one of them."""
@@ -123,6 +159,10 @@ def _refs_if_dropped() -> int:
     return counts[0]
 
 
+def _refers_to(holder: object, target: object) -> bool:
+    return id(target) in map(id, get_referents(holder))
+
+
 def _used_by(code: Iterable[Any]) -> dict[int, Any]:
     """Return what suspended code waits for or iterates over, by id: its frames refer to it."""
     todo = list(code)
@@ -147,6 +187,7 @@ class AsyncgenHooks:
     __slots__ = ("_ours", "_previous")
 
     def __init__(self) -> None:
+        check_anonymous()
         check_loose()
         self._previous: sys._asyncgen_hooks | None = None
         self._ours = self._first_iterated
@@ -175,8 +216,13 @@ class AsyncgenHooks:
         loop: Any = _get_running_loop()
         gens = getattr(loop, "run_asyncgens", None)
         if gens is not None:
-            is_loose = first_iteration(agen) == loose_iteration()
+            if gens.is_legacy:
+                is_loose = first_iteration(agen) == loose_iteration()
+            else:
+                count = getrefcount(agen)
+                is_loose = is_anonymous(agen, count)
+            task = current_task()
             # Tasks of other kinds are not known to the run, which could not close what they leave.
-            gens.add(agen, is_loose=is_loose and type(current_task()) is WorkflowTask)
+            gens.add(agen, task if is_loose and type(task) is WorkflowTask else None)
         elif self._previous is not None and self._previous.firstiter is not None:
             self._previous.firstiter(agen)

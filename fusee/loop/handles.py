@@ -87,7 +87,8 @@ class Timer:
             self._ready.cancel()
         elif self._callback is not None:
             self._callback, self._args = None, ()
-            self._loop.drop_timer(self.position)
+            if self.position >= 0:
+                self._loop.drop_timer(self.position)
 
     def cancelled(self) -> bool:
         """Tell whether `cancel` was called."""

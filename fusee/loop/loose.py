@@ -1,14 +1,14 @@
-"""Tell whether an async generator is *loose*: only the stack of an `async for` refers to it.
+"""Tell whether an async generator of a run below format level 3 is *loose*.
 
-A run closes a loose generator as soon as its loop is left, and any other when the run ends
-(fusee.loop.asyncgens). The choice moves the generator's `finally` within the journal, so it must
-be the same on every Python and in every release.
+Such a run closes a generator as soon as its loop is left only if it is written as the statement
+`async for x in pages()`, and any other when the run ends (fusee.loop.asyncgens). The choice moves
+the generator's `finally` within the journal, so these runs must keep it. Newer runs use
+fusee.loop.anonymous, and never come here.
 
-The choice depends on how the code is written. `async for x in pages()` and
-`[x async for x in pages()]` make the same calls and hold the same references, and source text is
-not always there, so only the caller's instructions can tell them apart. Instructions change between
-versions of Python. `check_loose` therefore tries each form when an engine opens, and refuses an
-interpreter that would replay one of them differently.
+`async for x in pages()` and `[x async for x in pages()]` make the same calls and hold the same
+references, and source text is not always there, so only the caller's instructions can tell them
+apart. Instructions change between versions of Python. `check_loose` therefore tries each form when
+an engine opens, and refuses an interpreter that would replay one of them differently.
 """
 
 from __future__ import annotations

@@ -1,11 +1,10 @@
-"""One order for `asyncio.wait`, `as_completed` and TaskGroup, which keep their members in sets.
+"""One order for `asyncio.wait` and TaskGroup, which keep their members in sets.
 
-Hashing tasks by number does not help before there are tasks: `as_completed(coroutines)` puts the
-coroutines in a set and makes tasks in its order. So the modules of asyncio that build such sets
-get a global `set`, in front of the builtin, that keeps insertion order while the running loop is a
-run's, and is the builtin for everyone else.
+Hashing tasks by number gives such a set one order, but not the order in which its members were
+added. So the modules of asyncio that build these sets get a global `set`, in front of the builtin,
+that keeps insertion order while the running loop is a run's, and is the builtin for everyone else.
 
-    asyncio.tasks       wait, _wait, as_completed     set(fs), set()
+    asyncio.tasks       wait, _wait                   set(fs), set()
                         gather                        its future has no number of its own
     asyncio.taskgroups  TaskGroup                     set(); siblings are aborted in its order
 
@@ -89,7 +88,7 @@ def check_ordered_set() -> None:
 
     Looked at once: it takes milliseconds, and the answer belongs to the Python.
     """
-    for probe in (_probe_as_completed, _probe_wait, _probe_task_group):
+    for probe in (_probe_wait, _probe_task_group):
         seen: list[int] = []
         loop = WorkflowLoop(_NoTimers())
         main = loop.create_task(probe(seen))
@@ -105,14 +104,6 @@ def check_ordered_set() -> None:
 
 _PROBES = 32
 """By chance they are in order once in 10**35."""
-
-
-async def _probe_as_completed(seen: list[int]) -> None:
-    async def note(number: int) -> None:
-        seen.append(number)
-
-    for done in asyncio.as_completed([note(number) for number in range(_PROBES)]):
-        await done
 
 
 async def _probe_wait(seen: list[int]) -> None:

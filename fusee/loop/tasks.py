@@ -14,6 +14,7 @@ While a run is evicted, `cancel` does nothing: its tasks unwind by `Evicted`, an
 from __future__ import annotations
 
 import asyncio
+from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ T = TypeVar("T")
 
 _future_init: Any = asyncio.Future.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 """Called directly: `super()` costs a tenth of the constructor on 3.11."""
+_task_init: Any = asyncio.Task.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 
 set_result: Any = asyncio.Future.set_result  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
@@ -74,7 +76,10 @@ class Parked(WorkflowFuture[Any]):
 class WorkflowTask(asyncio.Task[T]):
     """A task of a run. Its default name counts within the run, not within the process."""
 
-    __slots__ = ("number",)
+    __slots__ = ("context", "number")
+
+    _uncancelled = 0
+    """How many of the requests that asyncio counts were withdrawn without telling asyncio."""
 
     def __init__(
         self,
@@ -88,7 +93,8 @@ class WorkflowTask(asyncio.Task[T]):
         # never looks it up there. By number, the first tasks of 10,000 runs would share one hash
         # and registering would take time in proportion to the runs.
         self.number = id(self) >> 4
-        super().__init__(coro, loop=loop, name=name or f"Task-{number}", context=context)
+        self.context = copy_context() if context is None else context
+        super().__init__(coro, loop=loop, name=name or f"Task-{number}", context=self.context)
         self.number = number
 
     def __hash__(self) -> int:
@@ -99,3 +105,42 @@ class WorkflowTask(asyncio.Task[T]):
         if self._loop.evicting:  # type: ignore[attr-defined]
             return False
         return super().cancel(msg)
+
+    def cancelling(self) -> int:
+        """Return how many requests to cancel the task are pending."""
+        return super().cancelling() - self._uncancelled
+
+    def uncancel(self) -> int:
+        """Withdraw one request to cancel the task, and return how many are left.
+
+        From Python 3.13 on, withdrawing the last request also stops a CancelledError that has not
+        been raised yet. The run's version of asyncio decides, not the running one.
+        """
+        task: Any = self
+        if task._loop.semantics.asyncio_version < (3, 13):
+            if self.cancelling():
+                self._uncancelled += 1
+        elif super().uncancel() == 0 and task._must_cancel and not self.done():
+            _clear_must_cancel(task)
+        return self.cancelling()
+
+
+def _clear_must_cancel(task: Any) -> None:
+    """Stop a CancelledError that a task is about to get. Only Python 3.11 and 3.12 need this.
+
+    Their C tasks keep the flag read-only, and only the constructor clears it. So the constructor
+    runs again, without scheduling a first step, and what else it resets is restored.
+    """
+    loop, callbacks, logs = task._loop, task._callbacks or (), task._log_destroy_pending
+    loop.call_soon = _schedule_nothing
+    try:
+        _task_init(task, task.get_coro(), loop=loop, name=task.get_name(), context=task.context)
+    finally:
+        del loop.call_soon
+    task._log_destroy_pending = logs
+    for callback, context in callbacks:
+        task.add_done_callback(callback, context=context)
+
+
+def _schedule_nothing(*args: object, context: object = None) -> None:
+    pass

@@ -15,8 +15,7 @@ _OF_ASYNCIO = {
     "_set_result_unless_cancelled": "sleep",
     "_release_waiter": "timeout",
     "Timeout._on_timeout": "timeout",
-    "as_completed.<locals>._on_timeout": "timeout",
-    "_AsCompletedIterator._handle_timeout": "timeout",
+    "AsCompleted._on_timeout": "timeout",
 }
 
 

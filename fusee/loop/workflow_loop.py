@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop
-from collections import deque
+from collections import Counter, deque
 from contextvars import copy_context
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -28,6 +28,7 @@ from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.running import TASK_IS_PER_THREAD, swap_current_task
+from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import Parked, WorkflowFuture, WorkflowTask
 from fusee.loop.timer_names import timer_name
 from fusee.record.recorded import repr_of
@@ -43,8 +44,10 @@ T = TypeVar("T")
 
 _TASKS_PRUNE_FIRST = 16
 _ERRORS_MAX = 100
+POLLS_MAX = 1_000
+"""How often a callback may poll in one turn. Journals depend on this number."""
 _LAST_DUE_US = 253_402_300_800_000_000
-"""The end of year 9999, where datetime ends."""
+"""The end of year 9999, where datetime ends. A later timer never fires, and is not recorded."""
 _NEVER_READY: deque[Ready] = deque(maxlen=0)
 """The queue of closed loops: whatever the engine still delivers is dropped."""
 
@@ -54,6 +57,11 @@ class WorkflowLoop(IllegalCalls):
 
     turns_a_run = True
     """False where the same loop carries a whole application, in the simulator."""
+    semantics = CURRENT
+    """An older run's loop gets other semantics before its first turn."""
+    _polls: Counter[object] | None = None
+    """How often each poller has polled in this turn."""
+    _paused_polls: tuple[Ready, ...] = ()
 
     def __init__(self, host: LoopHost) -> None:
         self.host = host
@@ -80,7 +88,7 @@ class WorkflowLoop(IllegalCalls):
     @cached_property
     def run_asyncgens(self) -> AsyncGens:
         """The run's unfinished async generators. Made when the first one is iterated."""
-        asyncgens = AsyncGens()
+        asyncgens = AsyncGens(is_legacy=self.semantics.is_legacy)
         self.has_asyncgens, self._loose = True, asyncgens.loose
         return asyncgens
 
@@ -103,6 +111,9 @@ class WorkflowLoop(IllegalCalls):
         running loop asks the system for the process's number, a tenth of a turn.
         """
         ready = self.ready
+        if self._polls is not None:
+            ready.extend(self._paused_polls)
+            self._polls, self._paused_polls = None, ()
         _set_running_loop(self)
         host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
         self.turning_in = get_ident()
@@ -155,6 +166,18 @@ class WorkflowLoop(IllegalCalls):
             refuse("call_soon_threadsafe from outside the run")
         return self.call_soon(callback, *args, context=context)
 
+    def limit_polling(self, poller: object, handle: Ready) -> None:
+        """Count a queued callback that polls, and hold it until the next turn if it polls in vain.
+
+        Within one turn no step ends and no time passes, so such a callback might never stop.
+        """
+        if self._polls is None:
+            self._polls = Counter()
+        self._polls[poller] += 1
+        if self._polls[poller] > POLLS_MAX and handle in self.ready:
+            self.ready.remove(handle)
+            self._paused_polls += (handle,)
+
     def call_later(  # type: ignore[override]
         self,
         delay: float,
@@ -164,7 +187,7 @@ class WorkflowLoop(IllegalCalls):
     ) -> Timer:
         """Queue a callback after `delay` seconds by a durable timer; now if not positive."""
         now_us = self.host.now_us()
-        due_us = now_us if delay <= 0 else now_us + _microseconds(delay)
+        due_us = now_us if delay <= 0 else now_us + self._microseconds(delay)
         return self._start_timer(due_us, callback, args, context)
 
     def call_at(  # type: ignore[override]
@@ -175,7 +198,17 @@ class WorkflowLoop(IllegalCalls):
         context: Context | None = None,
     ) -> Timer:
         """Queue a callback at `when` of `time()` by a durable timer; at once if that has passed."""
-        return self._start_timer(_microseconds(when), callback, args, context)
+        due_us, now_us = self._microseconds(when), self.host.now_us()
+        if due_us <= now_us and when > now_us / 1e6 and not self.semantics.is_legacy:
+            # Rounding must not make it due now: a callback that compares `time()` with `when` and
+            # starts the timer again, as anyio's deadlines do, would never leave this turn.
+            due_us = now_us + 1
+        return self._start_timer(due_us, callback, args, context)
+
+    def _microseconds(self, seconds: float) -> int:
+        if math.isnan(seconds) or (math.isinf(seconds) and self.semantics.is_legacy):
+            raise ValueError(f"a timer of {seconds} seconds")
+        return round(min(max(seconds * 1e6, 1), 2 * _LAST_DUE_US))
 
     def _start_timer(
         self,
@@ -184,16 +217,16 @@ class WorkflowLoop(IllegalCalls):
         args: tuple[Any, ...],
         context: Context | None,
     ) -> Timer:
-        if due_us > _LAST_DUE_US:
+        is_never_due = due_us > _LAST_DUE_US
+        if is_never_due and self.semantics.is_legacy:
             raise ValueError("a timer past the year 9999")
-        timer = Timer(
-            self, due_us / 1e6, callback, args, copy_context() if context is None else context
-        )
+        when = math.inf if is_never_due else due_us / 1e6
+        timer = Timer(self, when, callback, args, copy_context() if context is None else context)
         if due_us <= self.host.now_us():
             timer.fire()
         elif self.evicting:
             self.evicted_call()
-        else:
+        elif not is_never_due:
             timer.position = self.host.start_timer(due_us, timer.fire, timer_name(callback))
         return timer
 
@@ -350,6 +383,8 @@ class WorkflowLoop(IllegalCalls):
         refused = unwind(self) if self.tasks or self.ready or self.has_asyncgens else []
         self._closed = True
         self.ready = _NEVER_READY
+        if self._polls is not None:
+            self._polls, self._paused_polls = None, ()
         if not refused:
             self.tasks.clear()
             return []
@@ -380,12 +415,6 @@ class WorkflowLoop(IllegalCalls):
     def is_closed(self) -> bool:
         """Tell whether the run has ended or was evicted."""
         return self._closed
-
-
-def _microseconds(seconds: float) -> int:
-    if not math.isfinite(seconds):
-        raise ValueError(f"a timer of {seconds} seconds")
-    return max(1, round(seconds * 1e6))
 
 
 def in_workflow_code() -> bool:

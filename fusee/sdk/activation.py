@@ -19,6 +19,7 @@ from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import GONE
+from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure import encode_failure
@@ -487,6 +488,7 @@ class LegacyActivation(Activation):
 
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
+        self.loop.semantics = semantics_of(self.format_level, self.machine.facts.python)
         call_at_level(self.format_level, super().begin, input_payload)
 
     def deliver(self, arrival: Arrival) -> None:

@@ -5,18 +5,22 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-from contextlib import suppress
 from contextvars import ContextVar
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from fusee.loop import loose
+from fusee.loop import anonymous, loose
 from fusee.loop.asyncgens import AsyncgenHooks
+from fusee.loop.semantics import CURRENT, Semantics
 from tests.support.loop_host import Run, finish
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Generator
+    from types import FrameType
+
+LEGACY = CURRENT._replace(is_legacy=True)
 
 
 async def numbers(seen: list[str], name: str) -> AsyncGenerator[int, None]:
@@ -84,12 +88,12 @@ def test_a_generator_is_closed_in_the_turn_in_which_its_loop_is_left_or_with_the
     ]
 
 
-def ends_with(workflow: Coroutine[Any, Any, None]) -> None:
+def ends_with(workflow: Coroutine[Any, Any, None], semantics: Semantics = CURRENT) -> None:
     """Run a workflow, and let it close what it has left open."""
     hooks = AsyncgenHooks()
     hooks.ensure()
     try:
-        run = Run(workflow)
+        run = Run(workflow, semantics)
         run.finish()
         assert not run.loop.closes_asyncgens()
     finally:
@@ -113,68 +117,148 @@ def test_thousands_of_generators_can_be_left_in_one_turn() -> None:
     assert seen.count("kept closed on LoudLoop") == 2_000
 
 
-@pytest.mark.parametrize("collects", [False, True])
-def test_no_collector_decides_when_a_generator_is_closed(collects: bool) -> None:
-    seen: list[str] = []
+async def by_statement(seen: list[str]) -> None:
+    async for _ in numbers(seen, "it"):
+        await asyncio.sleep(1)
+        raise ValueError
 
-    async def raises() -> None:
-        first = anext(numbers(seen, "first"))
-        await first
-        error = ValueError()  # Its traceback leads through this frame, which refers to it.
-        raise error
+
+async def by_comprehension(seen: list[str]) -> None:
+    _ = [1 // number async for number in numbers(seen, "it")]
+
+
+async def by_slow_comprehension(seen: list[str]) -> None:
+    _ = [await asyncio.sleep(1, 1) // (1 - number) async for number in numbers(seen, "it")]
+
+
+async def by_inner_for(seen: list[str]) -> None:
+    _ = [1 // number for name in ["it"] async for number in numbers(seen, name)]
+
+
+async def by_generator_expression(seen: list[str]) -> None:
+    await anext(1 // number async for number in numbers(seen, "it"))
+
+
+async def by_anext(seen: list[str]) -> None:
+    await anext(numbers(seen, "it"))
+
+
+async def by_stored_awaitable(seen: list[str]) -> None:
+    first = anext(numbers(seen, "it"))
+    await first
+    error = ValueError()  # Its traceback leads through this frame, which refers to it.
+    raise error
+
+
+async def by_stored_method(seen: list[str]) -> None:
+    take = numbers(seen, "it").__anext__
+    await take()
+    error = ValueError()
+    raise error
+
+
+async def by_variable(seen: list[str]) -> None:
+    generator = numbers(seen, "it")
+    await anext(generator)
+
+
+@pytest.mark.parametrize("errors", ["collected", "left to the collector", "kept"])
+@pytest.mark.parametrize("semantics", [CURRENT, LEGACY], ids=["current", "legacy"])
+@pytest.mark.parametrize(
+    ("leave", "closed_at_once_by"),
+    [
+        (by_statement, [CURRENT, LEGACY]),
+        (by_inner_for, [CURRENT, LEGACY]),
+        (by_comprehension, [CURRENT]),
+        (by_slow_comprehension, [CURRENT]),
+        (by_generator_expression, [CURRENT]),
+        (by_anext, [CURRENT]),
+        (by_stored_awaitable, [CURRENT]),
+        (by_stored_method, [CURRENT]),
+        (by_variable, []),
+    ],
+)
+def test_neither_python_nor_a_traceback_decides_when_a_generator_is_closed(
+    leave: Any, closed_at_once_by: list[Semantics], semantics: Semantics, errors: str
+) -> None:
+    seen: list[str] = []
+    kept: list[Exception] = []
 
     async def workflow() -> None:
-        with suppress(ValueError):
-            await raises()
-        if collects:
+        try:
+            await leave(seen)
+        except Exception as error:
+            kept.extend([error] if errors == "kept" else [])
+        if errors == "collected":
             gc.collect()
         await asyncio.sleep(1)
         seen.append("slept")
 
     gc.disable()
     try:
-        ends_with(workflow())
+        ends_with(workflow(), semantics)
     finally:
         gc.enable()
-    assert seen == ["slept", "first closed on LoudLoop"]
+    at_once = ["it closed on LoudLoop", "slept"]
+    assert seen == (at_once if semantics in closed_at_once_by else at_once[::-1])
 
 
-def test_a_comprehension_leaves_its_generator_to_the_end_on_every_python() -> None:
+def test_a_generator_without_a_name_stays_open_while_code_can_go_on_with_it() -> None:
     seen: list[str] = []
 
     async def workflow() -> None:
-        with suppress(ZeroDivisionError):
-            _ = [1 // number async for number in numbers(seen, "inner")]
-        await asyncio.sleep(1)
-        seen.append("slept")
+        takers = {"method": numbers(seen, "method").__anext__}
+        takers["partial"] = partial(anext, numbers(seen, "partial"))
+        for expected in range(3):
+            assert [await take() for take in takers.values()] == [expected] * 2
+            await asyncio.sleep(1)
+        assert seen == []
 
     ends_with(workflow())
-    assert seen == ["slept", "inner closed on LoudLoop"]
+    assert len(seen) == 2
 
 
-def test_the_inner_loop_of_a_comprehension_closes_its_generator_at_once_on_every_python() -> None:
+def test_ordinary_loops_are_followed_without_scanning_the_heap() -> None:
     seen: list[str] = []
+    scans: list[str] = []
+
+    async def doubled() -> AsyncGenerator[int, None]:
+        async for number in numbers(seen, "inner"):
+            yield 2 * number
 
     async def workflow() -> None:
-        with suppress(ZeroDivisionError):
-            _ = [1 // number for name in ["inner"] async for number in numbers(seen, name)]
+        async for number in doubled():
+            await asyncio.sleep(1)
+            if number:
+                break
+        _ = [await asyncio.sleep(1) async for _ in doubled()]
         await asyncio.sleep(1)
-        seen.append("slept")
+        assert len(seen) == 2
 
-    ends_with(workflow())
-    assert seen == ["inner closed on LoudLoop", "slept"]
+    def note_scan(frame: FrameType, event: str, function: object) -> None:
+        if event == "c_call" and function is gc.get_referrers:
+            scans.append(frame.f_code.co_name)
+
+    sys.setprofile(note_scan)
+    try:
+        ends_with(workflow())
+    finally:
+        sys.setprofile(None)
+    assert scans == []
 
 
+@pytest.mark.parametrize(
+    ("module", "check"), [(loose, loose.check_loose), (anonymous, anonymous.check_anonymous)]
+)
 def test_a_python_that_would_close_a_generator_at_another_point_is_refused(
-    monkeypatch: pytest.MonkeyPatch,
+    monkeypatch: pytest.MonkeyPatch, module: Any, check: Any
 ) -> None:
-    check = loose.check_loose.__wrapped__
-    check()
+    check.__wrapped__()
 
-    monkeypatch.setitem(loose._FORMS, loose._comprehension, True)
+    monkeypatch.setitem(module._FORMS, module._statement_over_variable, True)
 
     with pytest.raises(RuntimeError, match="would replay async generators differently"):
-        check()
+        check.__wrapped__()
 
 
 def test_a_generator_ends_in_the_context_in_which_it_began() -> None:

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import math
+import sys
 
 import pytest
 
-from fusee.loop.gather import install_gather
-from fusee.loop.ordered import install_ordered_set
+from fusee.loop.install import install_run_semantics
+from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask
-from fusee.loop.wait_for import install_wait_for
 from tests.support.loop_host import SECOND, Run, finish, this_loop
 
-install_ordered_set()
-install_wait_for()
-install_gather()
+install_run_semantics()
 
 
 async def after(seconds: float, value: object = None) -> object:
@@ -294,11 +293,36 @@ def test_a_late_call_can_be_cancelled_before_and_after_its_timer_fired() -> None
     assert seen == ["kept"]
 
 
-@pytest.mark.parametrize("delay", [float("inf"), float("nan"), 1e12])
-def test_a_timer_without_a_date_is_refused(delay: float) -> None:
+@pytest.mark.parametrize(
+    ("delay", "is_legacy"), [(math.nan, False), (math.nan, True), (math.inf, True), (1e12, True)]
+)
+def test_a_timer_without_a_date_is_refused(delay: float, is_legacy: bool) -> None:
     async def main() -> None:
         with pytest.raises(ValueError):
             this_loop().call_later(delay, print)
+
+    finish(main(), CURRENT._replace(is_legacy=is_legacy))
+
+
+@pytest.mark.parametrize("delay", [math.inf, 1e12, sys.maxsize, sys.float_info.max])
+def test_an_endless_timer_is_not_recorded_and_can_be_cancelled(delay: float) -> None:
+    async def main() -> None:
+        async with asyncio.timeout(delay):
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(asyncio.sleep(delay), 1)
+
+    run = Run(main())
+    run.finish()
+    assert run.host.started == ["timeout"]
+
+
+def test_a_timer_never_fires_while_the_loops_time_is_before_it() -> None:
+    async def main() -> None:
+        loop = this_loop()
+        when, fired = loop.time() + 1e-7, loop.create_future()
+        loop.call_at(when, fired.set_result, None)
+        await fired
+        assert loop.time() >= when
 
     finish(main())
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from fusee.loop.semantics import CURRENT, Semantics
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
@@ -67,9 +68,10 @@ class LoudLoop(WorkflowLoop):
 class Run:
     """One workflow on its own loop."""
 
-    def __init__(self, main: Coroutine[Any, Any, Any]) -> None:
+    def __init__(self, main: Coroutine[Any, Any, Any], semantics: Semantics = CURRENT) -> None:
         self.host = ManualHost()
         self.loop = LoudLoop(self.host)
+        self.loop.semantics = semantics
         self.task = self.loop.create_task(main)
         self.turns = 0
         self.turn()
@@ -86,9 +88,9 @@ class Run:
         return self.task.result()
 
 
-def finish(main: Coroutine[Any, Any, Any]) -> Any:
+def finish(main: Coroutine[Any, Any, Any], semantics: Semantics = CURRENT) -> Any:
     """Run a workflow that only waits for timers."""
-    run = Run(main)
+    run = Run(main, semantics)
     result = run.finish()
     run.loop.close()
     assert run.loop.complaints == []

@@ -1,0 +1,37 @@
+"""Install everything that makes asyncio and anyio deterministic within runs.
+
+Code outside of runs keeps the behaviour of the libraries themselves.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import cache
+from typing import Any
+
+from fusee.loop.anyio_support import install_anyio_support
+from fusee.loop.as_completed import AsCompleted
+from fusee.loop.exchange import exchange, exchange_method
+from fusee.loop.gather import install_gather
+from fusee.loop.locks import acquire_semaphore, wait_for_condition
+from fusee.loop.ordered import install_ordered_set
+from fusee.loop.task_group import exit_group
+from fusee.loop.wait_for import install_wait_for
+
+
+@cache
+def install_run_semantics() -> None:
+    """Call this before the first turn of any run. Later calls do nothing."""
+    install_ordered_set()
+    install_wait_for()
+    install_gather()
+    exchange("as_completed", _as_completed_entry, AsCompleted)
+    exchange_method(asyncio.TaskGroup, "__aexit__", exit_group)
+    exchange_method(asyncio.Semaphore, "acquire", acquire_semaphore)
+    exchange_method(asyncio.Condition, "wait", wait_for_condition)
+    install_anyio_support()
+
+
+def _as_completed_entry(fs: Any, *, timeout: float | None = None) -> Any:
+    # Runs with the globals of asyncio.tasks.
+    return _fusee_as_completed()(fs, timeout=timeout)  # type: ignore[name-defined]  # noqa: F821

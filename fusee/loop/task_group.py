@@ -1,0 +1,80 @@
+"""Leaving an `asyncio.TaskGroup` in a run, as the run's version of asyncio does it.
+
+The versions differ when an outside cancellation meets a child's error:
+
+    3.11, 3.12    the errors are raised and the cancellation is lost
+    from 3.13     the errors are raised, and the parent is cancelled again at its next await
+    from 3.15     also, `aclose()` of a generator that yields inside a group raises no error group
+
+All other methods of the group behave alike on the supported versions, and stay asyncio's.
+"""
+
+from __future__ import annotations
+
+from asyncio import CancelledError
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from fusee.loop.workflow_loop import WorkflowLoop
+
+
+async def exit_group(
+    loop: WorkflowLoop, group: Any, _type: object, raised: BaseException | None, _traceback: object
+) -> bool:
+    """Implement `TaskGroup.__aexit__`. `raised` is the error of the group's body, if any."""
+    version = loop.semantics.asyncio_version
+    keeps_cancellation = version >= (3, 13)
+    is_cancelled = (
+        isinstance(raised, CancelledError) if keeps_cancellation else type(raised) is CancelledError
+    )
+    cancellation = raised if is_cancelled else None
+    errors: list[BaseException] = group._errors
+    interruption: CancelledError | None = None
+    try:
+        group._exiting = True
+        if raised is not None and group._is_base_error(raised) and group._base_error is None:
+            group._base_error = raised
+        if not keeps_cancellation and _withdraw_own_cancellation(group):
+            cancellation = None
+        if raised is not None and not group._aborting:
+            group._abort()
+
+        while group._tasks:
+            group._on_completed_fut = loop.create_future()
+            try:
+                await group._on_completed_fut
+            except CancelledError as error:
+                interruption = error
+                if not group._aborting:
+                    cancellation = error
+                    group._abort()
+            group._on_completed_fut = None
+
+        if group._base_error is not None:
+            raise group._base_error
+        if keeps_cancellation and group._parent_cancel_requested:
+            # Without errors, this is the case only after `TaskGroup.cancel()`, which 3.15 added.
+            is_own = _withdraw_own_cancellation(group)
+            cancellation = None if is_own else cancellation or interruption
+        if raised is not None and not is_cancelled:
+            errors.append(raised)
+        if errors:
+            if keeps_cancellation and group._parent_task.cancelling():
+                group._parent_task.uncancel()
+                group._parent_task.cancel()
+            if version >= (3, 15) and isinstance(raised, GeneratorExit) and len(errors) == 1:
+                return False
+            raise BaseExceptionGroup("unhandled errors in a TaskGroup", errors) from None
+        if cancellation is not None:
+            raise cancellation
+        return is_cancelled
+    finally:
+        # An error's traceback refers to this frame and to the group: leave no reference cycle.
+        del raised, cancellation, interruption, errors
+        if not group._tasks:
+            group._errors = group._base_error = group._parent_task = None
+
+
+def _withdraw_own_cancellation(group: Any) -> bool:
+    """Undo the group's request to cancel its parent; return whether it was the only request."""
+    return bool(group._parent_cancel_requested and group._parent_task.uncancel() == 0)
