@@ -20,7 +20,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 import msgspec
 
-from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
+from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
 from fusee.record import hints
 from fusee.record.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
 from fusee.record.converters import Converter, converter_for, plain_class
@@ -129,6 +129,9 @@ def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
 
 
 def _read_custom(cls: Any, raw: Any) -> Any:
+    # msgspec takes a nested `object` for a custom class. Older runs keep seeing that refusal.
+    if cls is object and write_level() >= FormatLevel.EXACT_PAYLOADS:
+        return raw
     try:
         return read_model(cls, raw) if hints.is_pydantic(cls) else read_text_form(cls, raw)
     except Unfit as unfit:
