@@ -25,7 +25,7 @@ async def acquire_semaphore(loop: WorkflowLoop, semaphore: Any) -> bool:
         semaphore._value -= 1
         return True
     if semaphore._waiters is None:
-        semaphore._waiters = deque()
+        semaphore._waiters = deque[Any]()
     permit: Future[bool] = semaphore._get_loop().create_future()
     had_permit = False
     try:
