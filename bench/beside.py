@@ -12,10 +12,10 @@ from time import perf_counter, sleep, thread_time
 
 from bench.rows import UNREST, Limit, Row
 from bench.stats import p50, spread
-from fusee.io.surroundings import Surroundings
+from fusee.io.host.environment import Surroundings
 from fusee.store.database import Database
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
+from fusee.store.location import FilePlace
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
 ROWS, ROWS_QUICK = 20_000, 4_000

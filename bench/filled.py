@@ -21,13 +21,13 @@ from bench.parked import id_of, impatient, until_parked, waits
 from fusee import Context, SearchKey, WorkflowFailed, workflow
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
-from fusee.store.export import Builder, Chunk, read_chunks
-from fusee.store.places import FILE, FilePlace
+from fusee.store.checkpoint.export import Builder, Chunk, read_chunks
+from fusee.store.location import FILE, FilePlace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from fusee.engine.fold import RunRow, StoreState
+    from fusee.engine.projection.fold import RunRow, StoreState
 
 CUSTOMERS = 100
 """So many runs of each workflow are real; those that end have a customer each."""

@@ -12,7 +12,7 @@ from typing import Any
 
 from bench.raw import RawWrites
 from bench.stats import p50, p99, us
-from fusee.io.mounts import find_disk, find_mount
+from fusee.io.disk.mounts import find_disk, find_mount
 
 IN_MEMORY = ("tmpfs", "ramfs", "devtmpfs")
 FOREIGN_MAX = 0.15

@@ -23,9 +23,9 @@ from bench.rows import Limit, Row
 from bench.stats import p50, p99
 from fusee import Context, Engine, Signal, Workflow, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
-from fusee.embed.assembly import assemble_directory
-from fusee.embed.programs import Registry
-from fusee.io.surroundings import Surroundings
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_directory
+from fusee.sdk.registry import Registry
 
 STORM, STORM_QUICK = 10_000, 500
 WAVE = 5_000

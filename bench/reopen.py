@@ -28,14 +28,14 @@ from bench.rows import Limit, Row
 from bench.stats import p50
 from fusee import Context, Engine, workflow
 from fusee.base.clock import Clock
-from fusee.embed.assembly import Assembly, Wake, assemble_on
-from fusee.embed.programs import Registry
-from fusee.embed.services import RunStoreService
-from fusee.engine.index import NothingStored
-from fusee.io.calibration import calibrate
-from fusee.io.directory import Directory
-from fusee.io.file_device import FileDevice
-from fusee.store.places import FilePlace
+from fusee.engine.run_index import NothingStored
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.runtime.backends.standalone import Assembly, Wake, assemble_on
+from fusee.runtime.service_list import RunStoreService
+from fusee.sdk.registry import Registry
+from fusee.store.location import FilePlace
 
 MIB = 1 << 20
 TAIL_MIB, TAIL_MIB_QUICK = 1024, 64

@@ -22,7 +22,7 @@ from bench.parked import id_of, latencies_ms, resident_mib, signal_some, waits
 from bench.rows import Limit, Row, table
 from bench.stats import p50, p99
 from fusee import Engine
-from fusee.store.places import FILE
+from fusee.store.location import FILE
 
 RUNS, RUNS_QUICK = 200_000, 5_000
 FEW_RUNS = 100_000

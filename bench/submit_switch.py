@@ -23,9 +23,9 @@ import time
 from statistics import median
 from threading import get_ident
 
-from fusee.io.clock import SystemClock
-from fusee.io.submitter import Submitter
-from fusee.io.wakeup import wake_loop
+from fusee.io.disk.submitter import Submitter
+from fusee.io.host.clock import SystemClock
+from fusee.io.host.wakeup import wake_loop
 
 DELAYS_US = (80, 300, 1000, 5000)
 BLOCK = bytes(4096)

@@ -63,21 +63,21 @@ if TYPE_CHECKING:
         WorkflowTerminated,
         WorkflowTimedOut,
     )
-    from fusee.embed.cluster import Cluster
     from fusee.embed.engine import Engine
-    from fusee.embed.handle import Run
+    from fusee.embed.run_handle import Run
     from fusee.embed.sync import SyncEngine, SyncRun
-    from fusee.engine.views import JournalEntry, RunInfo, RunStatus
-    from fusee.record.failure import is_error
-    from fusee.record.payload import register_type
-    from fusee.record.snapshot import Snapshot
+    from fusee.engine.describe import JournalEntry, RunInfo, RunStatus
+    from fusee.record.codec.payload import register_type
+    from fusee.record.failure.encode import is_error
+    from fusee.record.failure.snapshot import Snapshot
+    from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal
     from fusee.sdk.op import Op
+    from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.retry import Retry
-    from fusee.sdk.search import SearchKey
     from fusee.sdk.step import step
     from fusee.sdk.workflow import Workflow, workflow
 
@@ -159,21 +159,21 @@ __all__ = [
 ]
 
 _HOMES = {
-    "fusee.embed.cluster": ("Cluster",),
+    "fusee.runtime.cluster": ("Cluster",),
     "fusee.embed.engine": ("Engine",),
-    "fusee.embed.handle": ("Run",),
+    "fusee.embed.run_handle": ("Run",),
     "fusee.embed.sync": ("SyncEngine", "SyncRun"),
-    "fusee.engine.views": ("JournalEntry", "RunInfo", "RunStatus"),
-    "fusee.record.failure": ("is_error",),
-    "fusee.record.payload": ("register_type",),
-    "fusee.record.snapshot": ("Snapshot",),
+    "fusee.engine.describe": ("JournalEntry", "RunInfo", "RunStatus"),
+    "fusee.record.failure.encode": ("is_error",),
+    "fusee.record.codec.payload": ("register_type",),
+    "fusee.record.failure.snapshot": ("Snapshot",),
     "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal"),
     "fusee.sdk.op": ("Op",),
     "fusee.sdk.retry": ("Retry",),
-    "fusee.sdk.search": ("SearchKey",),
+    "fusee.sdk.ops.search": ("SearchKey",),
     "fusee.sdk.step": ("step",),
     "fusee.sdk.workflow": ("Workflow", "workflow"),
 }

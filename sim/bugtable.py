@@ -22,7 +22,7 @@ from sim.runner import Campaign, Worker, run_once
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.bugs import Bug
 
 START_DISTANCE = 1_000_000

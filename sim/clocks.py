@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.testing.world import World
+    from fusee.testing.world.world import World
 
 OFF_US: Final = (1_000, 10_000_000, 3_600_000_000)
 """By how much the clocks of a seed may be wrong."""

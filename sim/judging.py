@@ -5,7 +5,7 @@ from __future__ import annotations
 from traceback import format_exception
 from typing import TYPE_CHECKING
 
-from fusee.testing.outcome import Endless, Stuck, Verdict
+from fusee.testing.world.outcome import Endless, Stuck, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -8,17 +8,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-from fusee.io.log_files import read_superblock
+from fusee.io.wal.files import read_superblock
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE, BadFrame, decode_envelope
 from fusee.log.segment import DATA_START, segment_number
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import units_of
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import units_of
 
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.testing.disk import Disk
+    from fusee.testing.world.disk import Disk
 
 KINDS: Final = (
     "batch-header",

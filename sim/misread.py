@@ -7,7 +7,7 @@ So a frame can be read well while the chain is followed, and wrongly when it is 
 from __future__ import annotations
 
 from fusee.base.limits import BLOCK_SIZE
-from fusee.testing.device import SimDevice
+from fusee.testing.world.device import SimDevice
 
 
 class MisreadDevice(SimDevice):

@@ -13,19 +13,19 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
-from fusee.testing.process import Process
-from fusee.testing.seeds import stream
-from fusee.testing.store_disk import StoreDisk, StoreDisks
-from fusee.testing.world import World
+from fusee.testing.world.process import Process
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.store_disk import StoreDisk, StoreDisks
+from fusee.testing.world.world import World
 from sim.files.stores import VolumeStores
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
     from random import Random
 
-    from fusee.embed.programs import Registry
-    from fusee.testing.process import Answer
-    from fusee.testing.threads import SimAside
+    from fusee.sdk.registry import Registry
+    from fusee.testing.world.process import Answer
+    from fusee.testing.world.threads import SimAside
 
 CALL_AGAIN_S: Final = 0.1
 COMMIT_POINTS: Final = ("applied", "saved")

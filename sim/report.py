@@ -9,10 +9,10 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
-from fusee.testing.outcome import Verdict
+from fusee.testing.world.outcome import Verdict
 
 if TYPE_CHECKING:
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.job import Ask, Job
     from sim.tally import Tally
 

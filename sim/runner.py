@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.testing.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.job import Ask
 
 TRIES_MAX = 80

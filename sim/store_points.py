@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, cast
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from fusee.store.chunks import Chunks
+    from fusee.store.checkpoint.chunks import Chunks
     from fusee.store.stores import Stores
     from sim.mortal import StoreWorld
 

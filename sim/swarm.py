@@ -29,7 +29,7 @@ from sim.job import Ask, Job
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.report import Living
     from sim.tally import Tally
 

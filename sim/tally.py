@@ -6,7 +6,7 @@ import statistics
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

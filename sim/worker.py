@@ -36,7 +36,7 @@ HANDED_OVER = 3
 
 def run_seed(level: Any, seed: int, options: Any) -> Any:
     """Run one seed; what it raises is an outcome too."""
-    from fusee.testing.outcome import SeedOutcome, Verdict
+    from fusee.testing.world.outcome import SeedOutcome, Verdict
 
     try:
         outcome = level.run_seed(seed, options)

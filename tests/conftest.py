@@ -15,8 +15,8 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings, strategies
 
-from fusee.io.file_systems import is_memory
-from fusee.io.mounts import find_mount
+from fusee.io.disk.file_systems import is_memory
+from fusee.io.disk.mounts import find_mount
 from tests.support.startup import sitecustomize
 
 # Hypothesis changes its defaults when the variable CI is set. This profile makes a local run draw

@@ -50,7 +50,7 @@ def test_files_and_folders_that_a_page_names_exist(page: Path) -> None:
 
 
 def test_a_page_that_names_what_is_gone_is_seen() -> None:
-    text = "`fusee/log/scan.py`, `tests/gone/`, `docs/gone.md`, `fusee/<name>.py`, `id/ordinal`"
+    text = "`fusee/log/frame.py`, `tests/gone/`, `docs/gone.md`, `fusee/<name>.py`, `id/ordinal`"
 
     assert missing(text) == ["tests/gone/", "docs/gone.md"]
 

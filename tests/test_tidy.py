@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from fusee.io.methods import sync_file
+from fusee.io.disk.write_methods import sync_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

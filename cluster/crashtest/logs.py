@@ -10,13 +10,13 @@ from itertools import zip_longest
 from typing import TYPE_CHECKING
 
 from examples.checkout.proofs import Proof
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import read_copies
-from fusee.io.methods import candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
 from fusee.log.batch import DATA
 from fusee.log.lookup import Lookup
-from fusee.log.member_scan import MemberScan
+from fusee.log.recovery.replica_scan import MemberScan
 from fusee.testing.checkers.facts import Facts
 
 if TYPE_CHECKING:

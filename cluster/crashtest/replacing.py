@@ -8,18 +8,18 @@ import time
 from typing import TYPE_CHECKING
 
 from cluster.local.group import LOOK_S, READY_S, NotReady
-from fusee.admin.asked import Heard
-from fusee.admin.caller import NoAnswer, ask
-from fusee.admin.joining import epoch_of, teach
-from fusee.admin.judgement import judge
+from fusee.admin.plans.add_learners import epoch_of, teach
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.replies import Heard
 from fusee.base.addresses import join_address
-from fusee.wire.operators import Replace, Status
+from fusee.wire.admin_messages import Replace, Status
 
 if TYPE_CHECKING:
     from cluster.local.group import Group, Replica
-    from fusee.admin.group_view import GroupView
+    from fusee.admin.status.group_view import GroupView
     from fusee.log.superblock import Member
-    from fusee.wire.operators import Answer, Question, Standing
+    from fusee.wire.admin_messages import Answer, Question, Standing
 
 ANSWER_S = 10.0
 """The new replica makes its directory; the primary answers when the group has decided."""

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any
 
 from cluster.local.replica import serve
 from fusee import Engine
-from fusee.embed.assembly import Opening
-from fusee.embed.membership import assemble_member
-from fusee.embed.programs import Registry
-from fusee.io.clock import SystemClock
-from fusee.io.surroundings import Surroundings
+from fusee.io.host.clock import SystemClock
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.replicated import assemble_member
+from fusee.runtime.backends.standalone import Opening
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.vr.state import MS, Timing
 
 if TYPE_CHECKING:

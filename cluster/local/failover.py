@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING
 
 from cluster.local.group import leaders, local_group
 from cluster.local.web import Unreachable, ask
-from fusee.admin.caller import ask as ask_replica
+from fusee.admin.status.poll import ask as ask_replica
 from fusee.base.addresses import join_address
-from fusee.wire.operators import Begun, HandOver
+from fusee.wire.admin_messages import Begun, HandOver
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

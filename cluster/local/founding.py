@@ -6,11 +6,11 @@ import secrets
 from typing import TYPE_CHECKING
 
 from fusee.base.addresses import join_address
-from fusee.io.calibration import CALIBRATION_FILE, calibrate
-from fusee.io.directory import make_directory
-from fusee.io.file_device import FileDevice
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
+from fusee.io.disk.calibration import CALIBRATION_FILE, calibrate
+from fusee.io.disk.directory import make_directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
 from fusee.log.superblock import Member
 
 if TYPE_CHECKING:

@@ -23,9 +23,9 @@ from cluster.local.links import Links
 from cluster.local.places import NoNamespaces, Place, namespaces, plain_places
 from examples.checkout.children import child
 from examples.checkout.payment_client import URL_VARIABLE
-from fusee.admin.caller import NoAnswer, ask
+from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address
-from fusee.wire.operators import AskStanding, Standing, Status
+from fusee.wire.admin_messages import AskStanding, Standing, Status
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Sequence

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 from msgspec.structs import astuple
 
 from fusee.admin import messages
+from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import RefusalKind, Refused
-from fusee.admin.refusals import refusal_of
-from fusee.admin.trees import tree_of
+from fusee.admin.run_tree import tree_of
 from fusee.api import requests
 from fusee.api.requests import Caller
 from fusee.base.errors import FuseeError
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
+from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
-from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     from fusee.admin.messages import Answer, OwnerInfo, Request

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.api.requests import ClientRequest
-from fusee.engine.deleting import Deleted
-from fusee.engine.listing import RunCount, Wanted
+from fusee.engine.commands.delete import Deleted
+from fusee.engine.describe import JournalEntry, RunInfo, RunRow
+from fusee.engine.list_types import RunCount, Wanted
 from fusee.engine.tree import RunTree
-from fusee.engine.views import JournalEntry, RunInfo, RunRow
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.calls import Answered as CallAnswer
 from fusee.wire.calls import Ordinal

@@ -2,7 +2,7 @@
 
 Every transport has one method, `Caller.call(request)`: the local engine, the router of a group,
 the admin socket and the simulator. To add a call, add its request here and to `ClientRequest`, and
-its handler to `fusee.embed.client`.
+its handler to `fusee.client.local`.
 
 Requests travel as msgpack arrays. Tags are never reused, and fields are only appended, with a
 default; an older release ignores them. A request may be carried out more than once, because its
@@ -21,10 +21,10 @@ from msgspec.structs import replace
 from fusee.base.errors import EngineError
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX
-from fusee.engine.admission import OnConflict, Reuse
-from fusee.engine.deleting import Deleted
-from fusee.engine.listing import PAGE_RUNS, Found, RunCount
-from fusee.engine.views import JournalEntry, RunInfo
+from fusee.engine.commands.delete import Deleted
+from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.describe import JournalEntry, RunInfo
+from fusee.engine.list_types import PAGE_RUNS, Found, RunCount
 from fusee.record.attributes import Attributes
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Closed

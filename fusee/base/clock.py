@@ -9,7 +9,7 @@ FOREVER_NS: Final = 1 << 62
 
 
 class Clock(Protocol):
-    """A source of time; the real one is `fusee.io.clock`, simulators bring their own."""
+    """A source of time; the real one is `fusee.io.host.clock`, simulators bring their own."""
 
     def wall_us(self) -> int:
         """Microseconds since 1970 by the wall clock, which may step back."""

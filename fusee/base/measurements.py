@@ -2,7 +2,7 @@
 
 An engine has one `Measurements` if it has a health endpoint, and none otherwise. Each measured
 value has one writing thread. A scrape reads the fields from another thread without a lock, so two
-of its values may be a moment apart. `fusee.admin.work_metrics` gives them their names.
+of its values may be a moment apart. `fusee.admin.metrics.work` gives them their names.
 """
 
 from __future__ import annotations

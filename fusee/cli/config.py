@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from fusee.base.errors import ConfigError
-from fusee.cli.configuration import config_option, loaded_config
+from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of
-from fusee.io.tls import TlsRefused
+from fusee.io.net.tls import TlsRefused
 from fusee.runtime.config import CLUSTER, SETTINGS, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
 
 if TYPE_CHECKING:
-    from fusee.embed.cluster import Cluster
+    from fusee.runtime.cluster import Cluster
     from fusee.runtime.config_loader import LoadedConfig
 
 EXPIRY_WARNING_DAYS = 14

@@ -8,7 +8,7 @@ import click
 
 from fusee.cli.options import dir_option, output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv
-from fusee.node.exporting import export_sample
+from fusee.offline.export import export_sample
 
 
 @click.command("export")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.base.errors import EngineError
-from fusee.cli.stops import StopRequests
+from fusee.cli.stop_requests import StopRequests
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

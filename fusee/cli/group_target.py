@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import click
 import msgspec
 
-from fusee.admin.asked import Asked, Heard, Trouble, group_of
-from fusee.admin.caller import NoAnswer, ask_group
-from fusee.admin.group_view import GroupView
-from fusee.admin.judgement import judge
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.group_view import GroupView
+from fusee.admin.status.poll import NoAnswer, ask_group
+from fusee.admin.status.replies import Asked, Heard, Trouble, group_of
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import DirectoryRefused
-from fusee.cli.configuration import config_defaults
-from fusee.cli.exits import CommandFailed, ExitCode
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.host_config import config_defaults
 from fusee.cli.options import dir_option
-from fusee.io.tls import Tls, TlsFiles, TlsRefused
-from fusee.node.offline import NoFuseeDirectory, read_superblock
+from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
+from fusee.offline.directory import NoFuseeDirectory, read_superblock
 
 if TYPE_CHECKING:
     from fusee.runtime.config import ClusterConfig

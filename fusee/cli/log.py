@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.cli.exits import ExitCode
+from fusee.cli.exit_codes import ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
-from fusee.node.inspecting import LogUnreadable, inspect_log
+from fusee.offline.inspect_log import LogUnreadable, inspect_log
 
 if TYPE_CHECKING:
-    from fusee.node.inspecting import LogFacts
+    from fusee.offline.inspect_log import LogFacts
 
 
 @click.group("log")

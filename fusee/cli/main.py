@@ -11,20 +11,20 @@ from typing import Any
 import click
 
 import fusee
-from fusee.cli.configuration import config_option
-from fusee.cli.exits import CommandFailed, ExitCode, failure_of
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
+from fusee.cli.host_config import config_option
 from fusee.cli.output import prepare_streams
 
 MODULES = {
-    "cluster": "fusee.cli.cluster",
+    "cluster": "fusee.cli.cluster.commands",
     "config": "fusee.cli.config",
-    "dev": "fusee.cli.dev",
-    "disk-check": "fusee.cli.disk",
+    "dev": "fusee.cli.dev.command",
+    "disk-check": "fusee.cli.disk_check",
     "export": "fusee.cli.export",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
     "run": "fusee.cli.run",
-    "runs": "fusee.cli.runs",
+    "runs": "fusee.cli.runs.commands",
 }
 """Where each command is. Only that of the one that runs is imported: half of the time of a
 question to a group would be spent on an engine that it does not need."""

@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
-from fusee.admin.caller import ask_group
-from fusee.admin.candidates import loss_of
-from fusee.admin.failover import CannotMove, plan_move
-from fusee.cli.exits import CommandFailed, ExitCode
-from fusee.cli.group_output import document_of, print_replicas
+from fusee.admin.plans.failover import CannotMove, plan_move
+from fusee.admin.status.candidates import loss_of
+from fusee.admin.status.poll import ask_group
+from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
+from fusee.cli.cluster.status_output import document_of, print_replicas
+from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, founded, group_options, no_replica
-from fusee.cli.moving import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, visible
 
 if TYPE_CHECKING:
-    from fusee.admin.candidates import Loss
-    from fusee.admin.failover import Move
-    from fusee.admin.group_view import GroupView, Leader, ReplicaView
+    from fusee.admin.plans.failover import Move
+    from fusee.admin.status.candidates import Loss
+    from fusee.admin.status.group_view import GroupView, Leader, ReplicaView
 
 F = TypeVar("F", bound=Callable[..., Any])
 

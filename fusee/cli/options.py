@@ -12,7 +12,7 @@ import click
 from fusee.base import durations
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id, check_name
-from fusee.cli.configuration import configured_directory
+from fusee.cli.host_config import configured_directory
 from fusee.cli.output import FORMATS, TABLE
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -10,14 +10,14 @@ from dataclasses import replace
 import click
 
 import fusee
-from fusee.cli.configuration import config_option, loaded_config
-from fusee.cli.exits import ExitCode
+from fusee.base.logging import logger
+from fusee.cli.app_loader import load_workflows
+from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
-from fusee.cli.loading import load_workflows
+from fusee.cli.host_config import config_option, loaded_config
 from fusee.embed.arguments import cluster_of
 from fusee.embed.engine import Engine
 from fusee.node.node_thread import new_loop
-from fusee.sdk.logs import logger
 from fusee.telemetry.export import exporting
 
 LOGGER = logger("fusee")

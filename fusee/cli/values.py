@@ -17,7 +17,7 @@ import click
 import msgspec
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 
 JSON_DEPTH_MAX = 400
 """How deep arrays and objects may be nested. Encoding takes two Python frames for each level."""

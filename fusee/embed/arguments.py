@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 from msgspec import UNSET
 
 from fusee.base.errors import ConfigError, EngineError
+from fusee.base.logging import logger
 from fusee.runtime.config import CLUSTER, MEMORY, EngineConfig, check_config
-from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
-    from fusee.embed.cluster import Cluster
+    from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import StrPath
     from fusee.runtime.config_loader import LoadedConfig
 
@@ -61,7 +61,7 @@ def cluster_of(loaded: LoadedConfig) -> Cluster | None:
 def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster | None:
     if cluster is None and config.cluster is not None:
         # Imported here: an engine that is alone needs neither sockets nor TLS.
-        from fusee.embed.cluster import Cluster
+        from fusee.runtime.cluster import Cluster
 
         cluster = Cluster(**asdict(config.cluster))
     if cluster is not None and os.fspath(config.dir) == MEMORY:

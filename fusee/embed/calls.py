@@ -8,21 +8,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
-from fusee.admin.trees import tree_of
+from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, Count, Delete
 from fusee.base.names import check_id, check_ordinal
-from fusee.embed.handle import Run
-from fusee.embed.lists import RunList, matching
-from fusee.record.payload import codec_for
+from fusee.embed.run_handle import Run
+from fusee.embed.run_list import RunList, matching
+from fusee.record.codec.payload import codec_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.embed.options import StartOptions
-    from fusee.engine.admission import OnConflict, Reuse
-    from fusee.engine.listing import RunCount
+    from fusee.engine.commands.start import OnConflict, Reuse
+    from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
-    from fusee.sdk.search import SearchChange
+    from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")

@@ -27,27 +27,27 @@ from fusee.base.errors import (
 from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.names import check_id
 from fusee.embed.arguments import resolve_config
-from fusee.embed.assembly import Assemble, Opening, assemble_directory, assemble_memory
 from fusee.embed.calls import EngineCalls
-from fusee.embed.handle import Run
-from fusee.embed.life import Life
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
-from fusee.embed.programs import Registry
+from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
-from fusee.io.surroundings import Surroundings
-from fusee.io.wakeup import Wake, wake_loop
+from fusee.io.host.environment import Surroundings
+from fusee.io.host.wakeup import Wake, wake_loop
+from fusee.runtime.backends.standalone import Assemble, Opening, assemble_directory, assemble_memory
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
+from fusee.runtime.lifecycle import Life
 from fusee.runtime.systemd import SystemdNotifier
+from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from fusee.admin.health_app import HealthApp
-    from fusee.admin.health_server import HealthServer
-    from fusee.embed.cluster import Cluster
-    from fusee.embed.founding import Founding
-    from fusee.embed.health import Observer
+    from fusee.admin.health.asgi import HealthApp
+    from fusee.admin.health.server import HealthServer
+    from fusee.runtime.backends.bootstrap import Founding
+    from fusee.runtime.cluster import Cluster
+    from fusee.runtime.health import Observer
 
 R = TypeVar("R")
 
@@ -216,7 +216,7 @@ class Engine(EngineCalls):
             await life.open()
             return
         # Loaded here: an engine that is alone has nobody to wait for.
-        from fusee.embed.founding import Founding
+        from fusee.runtime.backends.bootstrap import Founding
 
         self._state.founding = Founding(life, self._opening)
         await self._state.founding.begin(is_ready=self.config.wait == "ready")
@@ -287,7 +287,7 @@ class Engine(EngineCalls):
         Answers before the engine is opened, and after it is closed. Without `health=`, the engine
         measures its runs and steps from the first use of this property.
         """
-        from fusee.admin.health_app import HealthApp
+        from fusee.admin.health.asgi import HealthApp
 
         self._has_health_app = True
         if (life := self._state.life) is not None:
@@ -299,13 +299,13 @@ class Engine(EngineCalls):
 
     def _observer(self, wake: Wake | None = None) -> Observer:
         # Loaded here: most engines are asked nothing, and need not pay for it.
-        from fusee.embed.health import Observer
+        from fusee.runtime.health import Observer
 
         return Observer(self._opening, lambda: self._state.life, self._surroundings.clock, wake)
 
     def _serve_health(self) -> None:
         if (health := self.config.health) is not False:
-            from fusee.admin.health_server import HealthServer
+            from fusee.admin.health.server import HealthServer
 
             server = HealthServer(self._observer(wake_loop(asyncio.get_running_loop())).look)
             server.open(*split_address("127.0.0.1" if health is True else health, HEALTH_PORT))
@@ -401,6 +401,6 @@ def _assemble(
             return assemble_memory
         return functools.partial(assemble_directory, Path(path))
     # Loaded here: an engine that is alone needs neither sockets nor TLS.
-    from fusee.embed.membership import assemble_member
+    from fusee.runtime.backends.replicated import assemble_member
 
     return functools.partial(assemble_member, Path(path), cluster, surroundings, opening)

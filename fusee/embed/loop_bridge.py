@@ -17,10 +17,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.base.errors import DirectoryLocked, EngineError, EngineStopped, ForkedEngine
-from fusee.io import fork
+from fusee.base.logging import logger
+from fusee.io.host import fork
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
-from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -8,9 +8,9 @@ from typing import get_args
 import msgspec
 
 from fusee.base.names import check_id, check_name
-from fusee.engine.admission import OnConflict, Reuse, StartPolicy
+from fusee.engine.commands.start import OnConflict, Reuse, StartPolicy
 from fusee.record.attributes import Attributes, changed
-from fusee.sdk.search import SearchChange, check_count, collect
+from fusee.sdk.ops.search import SearchChange, check_count, collect
 
 
 class StartOptions(msgspec.Struct, frozen=True):

@@ -14,16 +14,16 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from fusee.embed.engine import Engine
-    from fusee.embed.handle import Run
-    from fusee.embed.lists import RunList
     from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.admission import OnConflict, Reuse
-    from fusee.engine.listing import RunCount
+    from fusee.embed.run_handle import Run
+    from fusee.embed.run_list import RunList
+    from fusee.engine.commands.start import OnConflict, Reuse
+    from fusee.engine.describe import JournalEntry, RunInfo, RunRow
+    from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
-    from fusee.engine.views import JournalEntry, RunInfo, RunRow
     from fusee.sdk.messages import Asking, Sending
+    from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
-    from fusee.sdk.search import SearchChange
     from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")

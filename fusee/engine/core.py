@@ -16,16 +16,16 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import CodeError, NonDeterminism, PayloadError, RunHeld
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine import messages
-from fusee.engine.appending import CHUNK_BYTES_MAX, append_turn
+from fusee.engine.append import CHUNK_BYTES_MAX, append_turn
+from fusee.engine.commands import messages
 from fusee.engine.gate import Gate
-from fusee.engine.parking import Parking
-from fusee.engine.returning import Returning
-from fusee.engine.run import Held, Run
-from fusee.engine.steps import clear_inbox, keep_arrived, start
-from fusee.engine.table import RunTable
+from fusee.engine.ops.step import clear_inbox, keep_arrived, start
+from fusee.engine.residency.park import Parking
+from fusee.engine.residency.resume import Returning
+from fusee.engine.run_state import Held, Run
+from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
-from fusee.engine.watch import TurnWatch
+from fusee.engine.turn_monitor import TurnWatch
 from fusee.journal.history import DamagedJournal
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.journal.texts import woken_from_outside
@@ -35,10 +35,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.base.ids import ShardId, Ticket
-    from fusee.engine.commitlog import CommitLog
+    from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp, Program, Steps
-    from fusee.engine.waking import Waking
+    from fusee.engine.residency.takeover import Waking
     from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
 

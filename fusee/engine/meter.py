@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.base.measurements import Histogram, Measurements, WorkflowMeasurements
     from fusee.engine.gate import Gate
-    from fusee.engine.run import Run
+    from fusee.engine.run_state import Run
     from fusee.record.kinds import AnyRecord
 
     Appended = tuple[Ticket, Run, Sequence[AnyRecord]]

@@ -5,7 +5,7 @@ finished function again, and a function that itself causes the deposition would 
 
 The deposed primary collects the outcomes that it could not commit (LD-6). The successor checks
 each against its own journal and records those that are still wanted (LD-7). This module holds both
-decisions; `fusee.embed.outcome_forwarder` moves the outcomes between the replicas.
+decisions; `fusee.client.outcome_forwarder` moves the outcomes between the replicas.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
+from fusee.engine.ops.step import has_arrived, record_unseen, step_failed
 from fusee.engine.program import Arrival
-from fusee.engine.run import Run
-from fusee.engine.steps import has_arrived, record_unseen, step_failed
-from fusee.record.failure import describe_failure
+from fusee.engine.run_state import Run
+from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import DELETES, decode_group, decode_records
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome, Scheduled
-from fusee.record.recorded import name_of_class
 from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
-    from fusee.engine.commitlog import AtomicGroup
+    from fusee.engine.commit_log import AtomicGroup
     from fusee.engine.core import Core
 
 AttemptResult = Arrival | Completed | AttemptFailed

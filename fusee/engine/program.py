@@ -13,7 +13,7 @@ import msgspec
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sized
 
-    from fusee.engine.run import Run
+    from fusee.engine.run_state import Run
     from fusee.journal.machine import Machine
     from fusee.journal.texts import Called
     from fusee.record.kinds import OpKind, Outcome, Started, Status

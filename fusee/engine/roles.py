@@ -14,20 +14,20 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
-from fusee.engine.commitlog import Leading
+from fusee.engine.commit_log import Leading
+from fusee.engine.ops.step import keep_arrived
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
-from fusee.engine.returning import Returning
-from fusee.engine.run import Run
-from fusee.engine.steps import keep_arrived
-from fusee.engine.table import DamagedTable
-from fusee.engine.undo import take_back
-from fusee.engine.waking import Waking
+from fusee.engine.projection.undo import take_back
+from fusee.engine.residency.resume import Returning
+from fusee.engine.residency.takeover import Waking
+from fusee.engine.run_state import Run
+from fusee.engine.run_table import DamagedTable
 
 if TYPE_CHECKING:
-    from fusee.engine.commitlog import Following, GroupLog
+    from fusee.engine.commit_log import Following, GroupLog
     from fusee.engine.core import Core
-    from fusee.engine.index import RunIndex
-    from fusee.engine.recovery import Recovery
+    from fusee.engine.projection.recovery import Recovery
+    from fusee.engine.run_index import RunIndex
     from fusee.wire.calls import StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.limits import TREE_RUNS_MAX
-from fusee.engine.views import RunInfo
+from fusee.engine.describe import RunInfo
 
 if TYPE_CHECKING:
     from collections.abc import Generator

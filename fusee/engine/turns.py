@@ -13,14 +13,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine import continuing, messages, steps
-from fusee.engine.appending import append_turn
+from fusee.engine.append import append_turn
+from fusee.engine.commands import messages
 from fusee.engine.core import WARNING
-from fusee.engine.pairing import signal_arrival
+from fusee.engine.ops import continue_as_new, step
+from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import Arrival
-from fusee.engine.run import Held, Run, Signals, records_of
+from fusee.engine.run_state import Held, Run, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
-from fusee.engine.watch import note_blocked
+from fusee.engine.turn_monitor import note_blocked
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts
@@ -115,7 +116,7 @@ def _load(core: Core, run: Run) -> None:
         except DamagedJournal as error:
             core.hold(run, Held("damaged-journal", str(error)))
             return
-        if continuing.inherit(core, run, history.signals):
+        if continue_as_new.inherit(core, run, history.signals):
             core.queue(run)
             return
         for number, signal in sorted(history.signals.items()):
@@ -168,7 +169,7 @@ def _deliver(core: Core, run: Run, program: Program) -> None:
             return
         arrival = found
     if arrival.weight:
-        steps.lift(core, arrival)
+        step.lift(core, arrival)
     position = arrival.position
     assert position in program.pending, "what waits for a turn is wanted (J-10)"
     machine = program.machine
@@ -242,10 +243,10 @@ def _record_turn(core: Core, run: Run, program: Program) -> None:
         core.gate.when(ticket, core.say, program.take_said())
     if program.cancelled:
         for op in program.take_cancelled():
-            steps.cancel(core, run, op)
+            step.cancel(core, run, op)
     called, program.called = program.called, []
     for op in called:
-        steps.arm(core, run, op, ticket)
+        step.arm(core, run, op, ticket)
     if run.queries:
         messages.answer_queries(core, run)
 
@@ -310,7 +311,7 @@ def _may_close(core: Core, run: Run, program: Program) -> bool:
         for op in effects:
             if not op.cancel_requested:
                 op.cancel_requested = True
-                steps.cancel(core, run, op)
+                step.cancel(core, run, op)
     return False
 
 
@@ -336,7 +337,7 @@ def close(core: Core, run: Run, program: Program) -> None:
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
-        continuing.go_on(core, run, ending.next_start(), ending.unseen)
+        continue_as_new.go_on(core, run, ending.next_start(), ending.unseen)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_said())
     if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:

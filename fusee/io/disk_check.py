@@ -13,8 +13,10 @@ from pathlib import Path
 from msgspec import Struct
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.calibration import choose, refuse_disk
-from fusee.io.file_systems import durability_warning, is_memory, refusal_reason
+from fusee.io.disk.calibration import choose, refuse_disk
+from fusee.io.disk.file_systems import durability_warning, is_memory, refusal_reason
+from fusee.io.disk.mounts import Disk, Mount, find_disk, find_mount
+from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.measure import (
     Rate,
     Timing,
@@ -23,8 +25,6 @@ from fusee.io.measure import (
     remove_abandoned,
     scratch_directory,
 )
-from fusee.io.methods import Method, candidate_methods
-from fusee.io.mounts import Disk, Mount, find_disk, find_mount
 
 _BUDGET_NS = 10_000_000_000
 

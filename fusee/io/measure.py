@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from fusee.base.limits import BLOCK_SIZE
-from fusee.io.aligned import aligned_memory
-from fusee.io.methods import Method, open_flags, put_of, sync_file
+from fusee.io.disk.aligned_memory import aligned_memory
+from fusee.io.disk.write_methods import Method, open_flags, put_of, sync_file
 
 if sys.platform != "win32":
     import fcntl

@@ -12,8 +12,8 @@ import msgspec
 
 from fusee.base.errors import NonDeterminism
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import OpKind
-from fusee.record.recorded import repr_of
 
 if TYPE_CHECKING:
     from fusee.journal.history import History

@@ -11,8 +11,8 @@ The format, from the outside in:
 - `fusee.log.tags`: a tag in every 512-byte unit, which tells torn writes from damage.
 - `fusee.log.batch`: the unit of replication, with the same bytes on every replica.
 
-`fusee.log.scan` recovers the log of a standalone engine, and `fusee.log.member_scan` that of a
-replica in a group.
+`fusee.log.recovery.standalone_scan` recovers the log of a standalone engine, and
+`fusee.log.recovery.replica_scan` that of a replica in a group.
 
 Terms used throughout:
 

@@ -10,7 +10,7 @@ from fusee.base.limits import BLOCK_SIZE, BRACKET_WRITE_BYTES, WRITES_IN_FLIGHT_
 from fusee.log.superblock import Unknown
 
 if TYPE_CHECKING:
-    from fusee.log.ending import LogEnd
+    from fusee.log.recovery.log_end import LogEnd
     from fusee.log.superblock import Superblock
 
 SEQ_GAP = 1024

@@ -1,7 +1,7 @@
-"""The interface between the log and a disk. `fusee.io.file_device` is the real implementation.
+"""The interface between the log and a disk. `fusee.io.disk.file_device` is the real implementation.
 
 A device is one directory of files, and tests supply devices that inject faults. Every call blocks.
-`fusee.io.submitter` decides which thread makes it.
+`fusee.io.disk.submitter` decides which thread makes it.
 
 After a call raises, the device must not be written again: the content of the disk is unknown after
 a failed flush, so writes are never retried. The only exceptions are `NotBegun` and `NoSpace`.

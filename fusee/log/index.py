@@ -15,17 +15,17 @@ import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import BLOCK_SIZE, KIB
-from fusee.log.chain import Chain, Frame, Walk
+from fusee.log.recovery.chain import Chain, Frame, Walk
+from fusee.log.recovery.read_window import READ_BYTES, Window
 from fusee.log.segment import SegmentHeader
 from fusee.log.superblock import LogBase
-from fusee.log.window import READ_BYTES, Window
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
+    from fusee.log.recovery.read_window import Read
     from fusee.log.superblock import Superblock
-    from fusee.log.window import Read
 
 MARK_DISTANCE_BYTES: Final = 64 * KIB
 _READ_BYTES_MIN: Final = 2 * MARK_DISTANCE_BYTES

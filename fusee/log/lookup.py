@@ -6,18 +6,18 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import KIB
 from fusee.log.batch import BadBatch, decode_batch
-from fusee.log.chain import frame_at
 from fusee.log.frame import frame_bytes
+from fusee.log.recovery.chain import frame_at
+from fusee.log.recovery.read_window import Window
 from fusee.log.superblock import BatchId
-from fusee.log.window import Window
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.log.batch import Batch
     from fusee.log.content import Stretch
+    from fusee.log.recovery.read_window import Read
     from fusee.log.segment import SegmentHeader
-    from fusee.log.window import Read
 
 _PIECE_BYTES: Final = 128 * KIB
 _ONE_BY_ONE: Final = 64

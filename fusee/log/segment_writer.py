@@ -23,7 +23,7 @@ from fusee.log.segment import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from fusee.log.ending import LogEnd
+    from fusee.log.recovery.log_end import LogEnd
 
 
 SPARES_MAX: Final = 8

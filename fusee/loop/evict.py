@@ -23,7 +23,7 @@ from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.exits import came_by_signal
-from fusee.loop.running import RunningLoop
+from fusee.loop.current_loop import RunningLoop
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask, set_exception
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import Any
 
 from fusee.loop.anyio_support import install_anyio_support
 from fusee.loop.as_completed import AsCompleted
-from fusee.loop.exchange import exchange, exchange_method
+from fusee.loop.backports import exchange, exchange_method
 from fusee.loop.gather import install_gather
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set

@@ -14,7 +14,7 @@ import asyncio.tasks
 import sys
 from typing import Any
 
-from fusee.loop.exchange import exchange
+from fusee.loop.backports import exchange
 
 
 def install_wait_for() -> None:

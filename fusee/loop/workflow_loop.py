@@ -9,7 +9,8 @@ Everything that could differ between the first execution and a replay is taken a
 turn's, timers are operations of the run, hashes and task names count creations, and whatever
 reaches outside raises IllegalInWorkflow (fusee.loop.illegal).
 
-Turns are the engine's hot path. So `turn` does the work of `fusee.loop.running.RunningLoop` inline.
+Turns are the engine's hot path. So `turn` does the work of `fusee.loop.current_loop.RunningLoop`
+inline.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import CLOSING, AsyncGens
+from fusee.loop.current_loop import TASK_IS_PER_THREAD, swap_current_task
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
-from fusee.loop.running import TASK_IS_PER_THREAD, swap_current_task
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import Parked, WorkflowFuture, WorkflowTask
 from fusee.loop.timer_names import timer_name
-from fusee.record.recorded import repr_of
+from fusee.record.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Sized

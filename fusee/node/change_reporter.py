@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from fusee.sdk.logs import logger
-from fusee.vr.leaving import asks
+from fusee.base.logging import logger
+from fusee.vr.exit_view import asks
 from fusee.vr.reads import quorum_ns
 from fusee.vr.status import Cause
 

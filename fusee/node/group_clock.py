@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.sdk.logs import logger
+from fusee.base.logging import logger
 from fusee.vr.clocks import APART_US_MAX, ahead_us
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
-    from fusee.node.news import Below
+    from fusee.node.channel import Below
     from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee")

@@ -23,17 +23,17 @@ from msgspec.structs import replace
 
 from fusee.base.errors import EngineStopped
 from fusee.base.ids import OpNumber, Reign, Ticket
-from fusee.engine.commitlog import Leading, Stopped
-from fusee.log.member_scan import MemberBarred
-from fusee.node.decided import DecidedBatches
+from fusee.engine.commit_log import Leading, Stopped
+from fusee.log.recovery.replica_scan import MemberBarred
+from fusee.node.admin.pending_reconfigs import MemberWishes
+from fusee.node.batch_cache import DecidedBatches
+from fusee.node.channel import News, Reached, first_news, following_of
 from fusee.node.group_clock import look_at
+from fusee.node.handover_policy import Passing
+from fusee.node.idle_sealer import Sealing
 from fusee.node.lag import LagMeter
-from fusee.node.member_wishes import MemberWishes
-from fusee.node.news import News, Reached, first_news, following_of
-from fusee.node.passing import Passing
-from fusee.node.scrubbing import Scrubbing
-from fusee.node.sealing import Sealing
-from fusee.node.watched import Watched
+from fusee.node.log_scrubber import Scrubbing
+from fusee.node.status import Watched
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
 from fusee.vr.ready import Ready
@@ -46,15 +46,15 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.log.superblock import Member
+    from fusee.node.channel import Unit
+    from fusee.node.checkpoint_worker import StoreLine
     from fusee.node.group_storage import GroupStorage
-    from fusee.node.news import Unit
-    from fusee.node.store_line import StoreLine
     from fusee.node.transport import Transport
+    from fusee.vr.checkpoint.store_duties import StoreOutcome
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty
     from fusee.vr.state import ReplicaState
-    from fusee.vr.store_duties import StoreOutcome
 
 BATCHES_AHEAD = 2
 """So many batches are on their way; what is appended meanwhile shares the next one (N-10)."""

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.io.naming import create_file
-from fusee.sdk.logs import logger
+from fusee.base.logging import logger
+from fusee.io.disk.durable_files import create_file
 from fusee.vr.status import ViewChange
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.io.wakeup import Wake
+    from fusee.io.host.wakeup import Wake
 
 SLEEPS = 4
 """One wait for the interpreter lock is a matter of luck; the sum of several is a usable measure."""

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import WINDOW_BATCHES_MAX, WINDOW_BYTES_MAX
-from fusee.engine.commitlog import Pressure, Stopped
+from fusee.engine.commit_log import Pressure, Stopped
 from fusee.log.batch import BatchKind
-from fusee.node.decided import DecidedBatches
-from fusee.node.engine_log import EngineLog
+from fusee.node.batch_cache import DecidedBatches
+from fusee.node.commit_log_base import EngineLog
 from fusee.vr.normal import on_groups, on_written
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.engine.index import RunIndex
+    from fusee.engine.run_index import RunIndex
     from fusee.log.batch import Batch
 
 

@@ -8,7 +8,7 @@
     ...
     thread.close()
 
-Between the two threads things are published first and rung for second (`fusee.io.wakeup`):
+Between the two threads things are published first and rung for second (`fusee.io.host.wakeup`):
 units of groups go down, the newest `News` comes up. Neither waits for the other. Rules GN-3 to
 GN-6, docs/internals/node.md.
 """
@@ -22,19 +22,19 @@ from contextlib import suppress
 from threading import Thread
 from typing import TYPE_CHECKING, Protocol
 
-from fusee.io.errands import Errands
-from fusee.io.lines import Lines
-from fusee.io.peers import Peers
-from fusee.io.switching import SHORT_SWITCHES
-from fusee.io.wakeup import Wakeup, wake_loop
+from fusee.io.host.serial_executor import Errands
+from fusee.io.host.switch_interval import SHORT_SWITCHES
+from fusee.io.host.wakeup import Wakeup, wake_loop
+from fusee.io.net.peers import Peers
+from fusee.io.net.rpc import Lines
+from fusee.node.admin.handler import MemberDesk
+from fusee.node.admin.handover import HandoverLine
 from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
+from fusee.node.checkpoint_worker import StoreLine
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
-from fusee.node.handover_line import HandoverLine
 from fusee.node.lag_probe import LagProbe
-from fusee.node.member_desk import MemberDesk
-from fusee.node.store_line import StoreLine
 from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
@@ -42,16 +42,16 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import OpNumber, Reign
     from fusee.base.measurements import Measurements
-    from fusee.io.surroundings import Surroundings
-    from fusee.io.tls import Tls
-    from fusee.io.wakeup import Wake
+    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.wakeup import Wake
+    from fusee.io.net.tls import Tls
     from fusee.log.superblock import Checkpoint
-    from fusee.node.decided import DecidedBatches
+    from fusee.node.admin.request_bridge import RequestBridge
+    from fusee.node.batch_cache import DecidedBatches
+    from fusee.node.channel import News, Unit
+    from fusee.node.checkpoint_worker import Shelf
     from fusee.node.group_storage import GroupStorage
     from fusee.node.history_file import HistoryFile
-    from fusee.node.news import News, Unit
-    from fusee.node.request_bridge import RequestBridge
-    from fusee.node.store_line import Shelf
     from fusee.node.transport import Transport
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.state import ReplicaState

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
-    from fusee.vr.table import Table
+    from fusee.vr.reconfig.members import Table
 
 
 class Transport(Protocol):
-    """The way to the other members; `fusee.io.peers.Peers`."""
+    """The way to the other members; `fusee.io.net.peers.Peers`."""
 
     def send(self, slot: int, message: AnyMessage) -> None:
         """Send a message now or never."""

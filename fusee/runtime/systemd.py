@@ -6,7 +6,7 @@ import os
 import socket
 from typing import TYPE_CHECKING
 
-from fusee.sdk.logs import logger
+from fusee.base.logging import logger
 
 if TYPE_CHECKING:
     import asyncio

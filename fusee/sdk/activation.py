@@ -22,26 +22,26 @@ from fusee.loop.host import GONE
 from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.failure import encode_failure
+from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
 from fusee.record.main_module import replayed_module
-from fusee.sdk import continuation
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.draws import Draws
-from fusee.sdk.forgotten import note_begun
 from fusee.sdk.main_task import error_of, is_over, rest_of
 from fusee.sdk.messages import Signal
 from fusee.sdk.op import Op, StepOp, TimerOp, WaitOp
+from fusee.sdk.ops import continue_as_new
+from fusee.sdk.ops.search import Described
+from fusee.sdk.ops.values import Draws
 from fusee.sdk.queries import Queries
-from fusee.sdk.runlog import RunLog
-from fusee.sdk.search import Described
+from fusee.sdk.run_log import RunLog
 from fusee.sdk.source import call_site, rest_site
 from fusee.sdk.step import NO_OPTIONS
+from fusee.sdk.unawaited import note_begun
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.engine.run import Run
+    from fusee.engine.run_state import Run
     from fusee.journal.machine import Machine
     from fusee.record.kinds import Started
     from fusee.sdk.step import StepOptions, StepSpec
@@ -151,8 +151,8 @@ class Activation:
         return self._keep(Queries(self.loop, self._variables))
 
     @cached_property
-    def _unseen(self) -> continuation.Unseen:
-        return continuation.Unseen(self.run_log.error)
+    def _unseen(self) -> continue_as_new.Unseen:
+        return continue_as_new.Unseen(self.run_log.error)
 
     def _keep(self, part: Part) -> Part:
         """Have a part closed when the run leaves memory; at once if it has left."""
@@ -222,7 +222,7 @@ class Activation:
             self._end(self._main)
         if self.continued_at is not None and self.ending is None:
             pending = self.pending.values()
-            self.ending = continuation.hold_if_stuck(self.continued_at, pending, self.machine)
+            self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
             self.run_log.unheard(self.loop.take_errors())
 
@@ -247,7 +247,7 @@ class Activation:
 
     def _returned(self, value: Any) -> Ending:
         if (site := self.continued_at) is not None:
-            return continuation.ending_of(value, site, self._unseen)
+            return continue_as_new.ending_of(value, site, self._unseen)
         payload = self._workflow.signature.result_codec.encode(value)
         return Ending(Status.COMPLETED, payload, _RETURNED)
 
@@ -398,13 +398,13 @@ class Activation:
 
     def call_continue(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
-    ) -> continuation.Continuation:
+    ) -> continue_as_new.Continuation:
         """Return what the code has to return for the run to continue as a new one."""
         self._check_may_call("continue_as_new")
-        continuation.check_nothing_pending(self.pending.values())
+        continue_as_new.check_nothing_pending(self.pending.values())
         start = self._services.begin_next(self._run, self.search, args, kwargs, version)
         site = self.continued_at = self._unseen.site = self.machine.locate()
-        return continuation.Continuation(start, site, self.run_log.error)
+        return continue_as_new.Continuation(start, site, self.run_log.error)
 
     # ------------------------------------------------------------ inside
 

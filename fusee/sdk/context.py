@@ -14,13 +14,13 @@ from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.names import check_id, check_name
 from fusee.sdk.messages import Query, Receiving, Sending, query_of, signal_of
 from fusee.sdk.op import NO_DEFAULT, Op
+from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.retry import Duration, Retry
-from fusee.sdk.search import SearchChange, collect
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
 if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
-    from fusee.sdk.runlog import RunLog
+    from fusee.sdk.run_log import RunLog
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import Any, Generic, Protocol, TypeVar, get_args
 
 from fusee.base.names import check_name
-from fusee.record.payload import Codec, codec_for
+from fusee.record.codec.payload import Codec, codec_for
 
 T = TypeVar("T")
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation

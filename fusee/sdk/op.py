@@ -14,10 +14,10 @@ from fusee.engine.program import UNDECODED, Arrival
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.failure import decode_failure
+from fusee.record.codec.payload import Codec
+from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import OpKind, Outcome
-from fusee.record.payload import Codec
-from fusee.sdk.continuation import Unseen
+from fusee.sdk.ops.continue_as_new import Unseen
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepSpec
 

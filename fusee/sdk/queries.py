@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import PayloadError, QueryFailed, ReadOnlyViolation, UnknownHandler
 from fusee.base.exits import pass_on_exit
-from fusee.loop.running import RunningLoop
-from fusee.record.recorded import repr_of
+from fusee.loop.current_loop import RunningLoop
+from fusee.record.failure.recorded import repr_of
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext

@@ -18,8 +18,8 @@ import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
-from fusee.record.payload import Codec
-from fusee.record.signature import CallSignature, layers_of, name_of, step_signature
+from fusee.record.codec.payload import Codec
+from fusee.record.codec.signature import CallSignature, layers_of, name_of, step_signature
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -12,9 +12,9 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 from fusee.base.durations import seconds
 from fusee.base.errors import EncodeError
 from fusee.base.names import check_name
+from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.record.main_module import workflow_modules
-from fusee.record.signature import CallSignature
 from fusee.sdk.context import Context
 
 P = ParamSpec("P")

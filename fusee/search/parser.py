@@ -31,7 +31,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.instants import parse_instant
 from fusee.search.resolve import FIELDS
-from fusee.search.words import Word, WordKind, bad, cut
+from fusee.search.tokenizer import Word, WordKind, bad, cut
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery

@@ -33,7 +33,7 @@ from fusee.search.expressions import (
     Value,
 )
 from fusee.search.instants import parse_instant
-from fusee.search.words import bad
+from fusee.search.tokenizer import bad
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery

@@ -17,11 +17,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.fold import Fold, checksum_of, digest_of, no_pause
-from fusee.engine.retention import GONE_AT_ONCE_MAX, forget
+from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause
+from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
-from fusee.store.attributes import ROWS_AT_ONCE_MAX
-from fusee.store.places import sync_directory_of
+from fusee.store.location import sync_directory_of
 from fusee.store.rows import (
     delete_runs,
     read_expired,
@@ -30,11 +29,12 @@ from fusee.store.rows import (
     write_gone,
     write_runs,
 )
+from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from fusee.engine.fold import Change, RunKey, RunRow, StoreState
+    from fusee.engine.projection.fold import Change, RunKey, RunRow, StoreState
     from fusee.log.batch import Batch
 
 HOT_RUNS_MAX = 10_000

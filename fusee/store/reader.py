@@ -14,9 +14,9 @@ import msgspec
 
 from fusee.base.checksum import hash_of_id
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.fold import request_tag
-from fusee.engine.index import Due, StoredRun
-from fusee.engine.retention import GoneRow
+from fusee.engine.projection.fold import request_tag
+from fusee.engine.projection.retention import GoneRow
+from fusee.engine.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
 from fusee.store.failures import is_damage
@@ -25,7 +25,7 @@ from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_jou
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
-    from fusee.engine.fold import RunRow, StoreState
+    from fusee.engine.projection.fold import RunRow, StoreState
 
 P = ParamSpec("P")
 T = TypeVar("T")

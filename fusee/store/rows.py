@@ -16,17 +16,17 @@ import msgspec
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
-from fusee.engine.fold import RunRow, checksum_of, digest_of, no_pause, paced
-from fusee.engine.retention import GoneRow
+from fusee.engine.projection.fold import RunRow, checksum_of, digest_of, no_pause, paced
+from fusee.engine.projection.retention import GoneRow
 from fusee.record.kinds import Status
-from fusee.store.attributes import ROWS_AT_ONCE_MAX, write_attributes
-from fusee.store.packing import Packing, Row
+from fusee.store.row_packer import Packing, Row
 from fusee.store.schema import HEAD_BYTES_MAX
+from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
-    from fusee.engine.fold import Change, RunKey
+    from fusee.engine.projection.fold import Change, RunKey
 
 _ONCE = ("ordinal", "shard", "request", "started_us", "retention_s")
 _TEXTS = ("id", "workflow", "version", "search")

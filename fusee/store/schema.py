@@ -12,7 +12,7 @@ The twins are there for damage: that a row is missing has no checksum, so two mu
 
 from __future__ import annotations
 
-from fusee.store.attributes import ATTRIBUTES
+from fusee.store.search.attribute_index import ATTRIBUTES
 from fusee.store.sqlite_version import STRICT
 
 SCHEMA_VERSION = 1

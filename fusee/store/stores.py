@@ -9,17 +9,17 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Protocol
 
-from fusee.io.mounts import free_bytes
-from fusee.store.chunks import ChunkFiles
-from fusee.store.places import FilePlace, file_of
+from fusee.io.disk.mounts import free_bytes
+from fusee.store.checkpoint.chunks import ChunkFiles
+from fusee.store.location import FilePlace, file_of
 
 if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Callable
     from pathlib import Path
 
-    from fusee.store.chunks import Chunks
-    from fusee.store.places import Place
+    from fusee.store.checkpoint.chunks import Chunks
+    from fusee.store.location import Place
 
 _STORE = re.compile(r"runs(-\d+)?\.db")
 

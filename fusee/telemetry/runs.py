@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING
 
 from opentelemetry import context, metrics, propagate, trace
 
+from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.record.kinds import AttemptFailed, Closed, Completed, Outcome, Started, Status
-from fusee.sdk.logs import logger
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.engine.gate import Gate
-    from fusee.engine.run import Run
-    from fusee.io.attempt import Attempt
+    from fusee.engine.run_state import Run
+    from fusee.executor.attempt import Attempt
     from fusee.record.kinds import AnyRecord
 
 LOGGER = logger("fusee")

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from fusee.testing.across import across_seeds
     from fusee.testing.faults import Faults
     from fusee.testing.guard import NotSimulated
-    from fusee.testing.replayer import Replayer
+    from fusee.testing.replay.replayer import Replayer
+    from fusee.testing.seed_runner import across_seeds
     from fusee.testing.simulator import Simulator
     from fusee.testing.stubs import Stub, StubCall
 
@@ -21,11 +21,11 @@ __all__ = ["Faults", "NotSimulated", "Replayer", "Simulator", "Stub", "StubCall"
 _HOME_OF = {
     "Faults": "faults",
     "NotSimulated": "guard",
-    "Replayer": "replayer",
+    "Replayer": "replay.replayer",
     "Simulator": "simulator",
     "Stub": "stubs",
     "StubCall": "stubs",
-    "across_seeds": "across",
+    "across_seeds": "seed_runner",
 }
 
 

@@ -16,21 +16,21 @@ from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.embed.calls import EngineCalls
-from fusee.embed.handle import Run
 from fusee.embed.options import StartOptions
-from fusee.engine.views import text_of
+from fusee.embed.run_handle import Run
+from fusee.engine.describe import text_of
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
 from fusee.sdk.workflow import Workflow
-from fusee.testing.cold import ColdRegistry, as_here
+from fusee.testing.cold_process import ColdRegistry, as_here
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
     from fusee.record.kinds import Closed
-    from fusee.testing.world import World
+    from fusee.testing.world.world import World
 
 R = TypeVar("R")
 T = TypeVar("T")

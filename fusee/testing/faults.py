@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.plan import RandomPlan
+from fusee.testing.world.fault_plan import RandomPlan
 
 if TYPE_CHECKING:
     from random import Random

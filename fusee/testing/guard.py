@@ -1,13 +1,14 @@
 """The guard: code in the simulator that reaches for the real world is stopped and named.
 
 A socket, a thread, a process, a sleep or a clock is another one in every run of a seed. What
-goes through the event loop is refused there (`fusee.testing.host_loop`); the rest is seen here:
+goes through the event loop is refused there (`fusee.testing.world.host_loop`); the rest is seen
+here:
 
 - Python's audit events tell of sockets and processes, and from 3.13 on of threads and sleeps,
   whoever calls; before that, `time.sleep` and `Thread.start` are replaced while a world runs;
-- so are the clocks of the module `time` and those of `datetime` (`dates.py`), which refuse callers
-  that are neither of the standard library, nor of Fusee, nor of an installed package. A function
-  that was imported by name before (`from time import time`) is not replaced.
+- so are the clocks of the module `time` and those of `datetime` (`datetime_guard.py`), which refuse
+  callers that are neither of the standard library, nor of Fusee, nor of an installed package. A
+  function that was imported by name before (`from time import time`) is not replaced.
 
 Only the thread in which the world runs is watched: time limits of tests live in others.
 """
@@ -26,7 +27,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from fusee.loop.illegal import user_line
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
-from fusee.testing import dates
+from fusee.testing import datetime_guard
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
@@ -99,7 +100,7 @@ class Guard:
         self._thread = get_ident()
         _guards.append(self)
         try:
-            with _replaced(), dates.watched(_on_read), _alarm_heard(interrupt):
+            with _replaced(), datetime_guard.watched(_on_read), _alarm_heard(interrupt):
                 yield
         finally:
             _guards.remove(self)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING
 
-from fusee.testing import chosen
+from fusee.testing import seed_options
 
 if TYPE_CHECKING:
     import pytest
@@ -34,13 +34,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Note what was asked for."""
-    chosen.seed = config.getoption("fusee_seed")
-    chosen.seeds = config.getoption("fusee_seeds")
+    seed_options.seed = config.getoption("fusee_seed")
+    seed_options.seeds = config.getoption("fusee_seeds")
 
 
 def pytest_unconfigure() -> None:
     """Forget it."""
-    chosen.seed = chosen.seeds = None
+    seed_options.seed = seed_options.seeds = None
 
 
 def _seed(text: str) -> int:

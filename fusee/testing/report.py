@@ -5,16 +5,16 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from fusee.engine import views
-from fusee.engine.run import Run
-from fusee.testing.outcome import Endless
-from fusee.testing.scheduler import START_US
+from fusee.engine import describe
+from fusee.engine.run_state import Run
+from fusee.testing.world.outcome import Endless
+from fusee.testing.world.scheduler import START_US
 
 if TYPE_CHECKING:
-    from fusee.engine.views import PendingOperation
-    from fusee.testing.outcome import Stuck
-    from fusee.testing.process import Process
-    from fusee.testing.world import World
+    from fusee.engine.describe import PendingOperation
+    from fusee.testing.world.outcome import Stuck
+    from fusee.testing.world.process import Process
+    from fusee.testing.world.world import World
 
 TRACE_LINES = 20
 LOG_LINES = 10
@@ -92,7 +92,7 @@ def _open_runs(process: Process) -> list[Run]:
 
 
 def _waits_for(run: Run) -> str:
-    info = views.describe(run)
+    info = describe.describe(run)
     head = f"run {run.key} of {info.workflow}"
     if info.held is not None:
         return f"{head} is held ({info.held}): {info.held_text}"

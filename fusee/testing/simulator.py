@@ -21,30 +21,30 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 from fusee.base.durations import to_us
 from fusee.base.exceptions import add_note
 from fusee.base.limits import FRAME_BYTES_MAX, MIB
-from fusee.embed.programs import Registry
 from fusee.log.segment import SegmentSizes
-from fusee.record.payload import forget_codecs
+from fusee.record.codec.payload import forget_codecs
+from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
 from fusee.sdk.step import spec_of
 from fusee.sdk.workflow import Workflow
 from fusee.testing import report
-from fusee.testing.calls import Calls
+from fusee.testing.assertion_errors import with_unheard
 from fusee.testing.client import SimEngine, check_outside
-from fusee.testing.cold import Cold
-from fusee.testing.evicting import replay_all
+from fusee.testing.cold_process import Cold
+from fusee.testing.eviction import replay_all
 from fusee.testing.faults import Faults
 from fusee.testing.guard import Guard
-from fusee.testing.outcome import Stuck
-from fusee.testing.reach import check_known
-from fusee.testing.scheduler import START_US
-from fusee.testing.seeds import stream
+from fusee.testing.step_calls import Calls
+from fusee.testing.step_references import check_known
 from fusee.testing.stubs import Stub, StubCall, place_of
-from fusee.testing.verdicts import with_unheard
-from fusee.testing.world import SMALL, Settings, Watcher, World
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.scheduler import START_US
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.world import SMALL, Settings, Watcher, World
 
 if TYPE_CHECKING:
-    from fusee.engine.run import Run
-    from fusee.testing.process import Process
+    from fusee.engine.run_state import Run
+    from fusee.testing.world.process import Process
 
 REST_S = 1.0
 """How long the last process may go on when the scenario has ended: some thousand steps."""

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.record.signature import name_of
-from fusee.testing.verdicts import is_verdict, takes
+from fusee.record.codec.signature import name_of
+from fusee.testing.assertion_errors import is_verdict, takes
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.sdk.step import StepSpec
-    from fusee.testing.cold import Call, Modules
+    from fusee.testing.cold_process import Call, Modules
 
 
 class NotAnswered:

@@ -9,14 +9,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.batch import BadBatch, decode_batch
-from fusee.vr import backoff, clocks, writing
-from fusee.vr.asking import ask
-from fusee.vr.choice import Diverged
-from fusee.vr.deciding import set_commit
+from fusee.vr import backoff, clocks, log_write
+from fusee.vr.batch_requests import ask
+from fusee.vr.commit import set_commit
+from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
-from fusee.vr.patience import adopt
 from fusee.vr.promises import may_vouch
-from fusee.vr.remembering import hear_acked
+from fusee.vr.rollback_detection import hear_acked
+from fusee.vr.timeouts import adopt
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -72,7 +72,7 @@ def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
         mine = state.tail.hash_at(op)
         if mine is not None and mine != batch.hash:
             raise Diverged(op, "the primary of this view has proposed two different batches")
-        writing.repair(state, batch, ready)
+        log_write.repair(state, batch, ready)
         acknowledge(state, ready)  # The first ack may have been lost (N-5).
         return
     if op <= state.head_op + state.limits.window_batches:
@@ -80,8 +80,8 @@ def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     while (following := state.early.pop(state.head_op + 1, None)) is not None:
         if following.prev != state.head_hash:
             raise Diverged(following.op, "the primary's batch does not follow this log (N-4)")
-        writing.append(state, following)
-    writing.pump(state, ready)
+        log_write.append(state, following)
+    log_write.pump(state, ready)
 
 
 def acknowledge(state: ReplicaState, ready: Ready) -> None:

@@ -11,9 +11,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import BatchId
-from fusee.vr import donating, gaps, staging, writing
-from fusee.vr.asking import BATCHES_PER_MESSAGE_MAX, ask
+from fusee.vr import gaps, log_stage, log_write
 from fusee.vr.backup import decoded, learn, take
+from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX, ask
+from fusee.vr.checkpoint import serve
 from fusee.vr.messages import Batches, LogRange
 from fusee.vr.promises import may_speak
 from fusee.vr.ready import ReadLog
@@ -86,7 +87,7 @@ def fitting(batches: Iterable[Batch | None]) -> list[Batch]:
 def on_read(state: ReplicaState, read: ReadLog, batches: Sequence[Batch], ready: Ready) -> None:
     """Reply to a peer with the batches read from disk for it, which may be only some, or none."""
     if not batches:
-        donating.on_nothing_read(state, read, ready)
+        serve.on_nothing_read(state, read, ready)
         return
     if read.after is None:
         ready.messages.append((read.to, _bodies(state, batches)))
@@ -111,7 +112,7 @@ def on_log_range(state: ReplicaState, message: LogRange, now_ns: int, ready: Rea
     if message.view != state.view:
         return
     if not state.is_normal:
-        staging.on_range(state, message, ready)
+        log_stage.on_range(state, message, ready)
         return
     if state.is_primary:
         return
@@ -159,7 +160,7 @@ def on_batches(state: ReplicaState, message: Batches, ready: Ready) -> bool:
             has_come = True
         before = state.tail.get(batch.op - 1)
         unnamed = before if before is not None and not before.hash else None
-        writing.repair(state, batch, ready)
+        log_write.repair(state, batch, ready)
         if unnamed is not None and unnamed.hash:
             gaps.ask_for_next(state, unnamed.op, ready)
     return has_come

@@ -11,15 +11,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.vr import backoff, gaps, installing
-from fusee.vr.asking import ask
-from fusee.vr.deciding import beat
-from fusee.vr.leaving import patience_ns, silence_ns, would_leave
-from fusee.vr.mending import is_missing
-from fusee.vr.patience import abdication_ns, judge, leave_ns
+from fusee.vr import backoff, gaps, log_install
+from fusee.vr.batch_requests import ask
+from fusee.vr.commit import beat
+from fusee.vr.exit_view import patience_ns, silence_ns, would_leave
 from fusee.vr.promises import may_speak
 from fusee.vr.reads import quorum_ns
+from fusee.vr.repair import is_missing
 from fusee.vr.state import ReplicaStatus
+from fusee.vr.timeouts import abdication_ns, judge, leave_ns
 from fusee.vr.view_change import enter, report, try_choose
 
 if TYPE_CHECKING:
@@ -135,11 +135,11 @@ def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     gaps.ask_during_view_change(state, now_ns, ready)
     if state.job is not None:
-        installing.go_on(state, now_ns, ready)
+        log_install.go_on(state, now_ns, ready)
         return
     report(state, now_ns, ready)
     if state.is_primary:
         if state.job is None:
             try_choose(state, now_ns, ready)
     else:
-        installing.ask_view(state, state.primary, state.view, ready)
+        log_install.ask_view(state, state.primary, state.view, ready)

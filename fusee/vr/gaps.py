@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.vr import writing
-from fusee.vr.mending import missed
+from fusee.vr import log_write
 from fusee.vr.messages import GetBatches
+from fusee.vr.repair import missed
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
@@ -61,7 +61,7 @@ def use_candidates(state: ReplicaState, ready: Ready) -> None:
     tail = state.tail
     for identity in sorted(tail.candidates, key=lambda one: one.op, reverse=True):
         if tail.hash_at(identity.op) is not None:
-            writing.repair(state, tail.candidates.pop(identity), ready)
+            log_write.repair(state, tail.candidates.pop(identity), ready)
 
 
 def _ask(state: ReplicaState, wanted: list[BatchId], ready: Ready) -> None:

@@ -22,13 +22,15 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
 from fusee.log.batch import DATA, build_batch
-from fusee.vr import checkpoints, clocks, learning, writing
+from fusee.vr import clocks, log_write
 from fusee.vr.backup import send_ack
-from fusee.vr.choice import Diverged
-from fusee.vr.deciding import decide
+from fusee.vr.checkpoint import quorum_checkpoints
+from fusee.vr.commit import decide
+from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import Prepare
 from fusee.vr.promises import may_vouch
 from fusee.vr.quorum import quorum_op
+from fusee.vr.reconfig import learners
 from fusee.vr.state import ReplicaStatus
 
 if TYPE_CHECKING:
@@ -124,11 +126,11 @@ def propose(
     """Append the next batch, send a Prepare to the peers, then submit the local write (N-1)."""
     assert can_propose(state)
     batch = on_groups(state, OpNumber(state.head_op + 1), sections, now_us, kind)
-    writing.append(state, batch)
+    log_write.append(state, batch)
     message = Prepare(epoch=state.epoch, view=state.view, batch=batch.data, commit=state.commit)
     for slot in state.listeners:
         ready.messages.append((slot, message))
-    writing.pump(state, ready)
+    log_write.pump(state, ready)
     return batch
 
 
@@ -138,11 +140,11 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
         return
     count_ack(state, slot, message.durable)
     if slot >= state.member_count:
-        learning.on_learned(state, slot, message, now_ns)
+        learners.on_learned(state, slot, message, now_ns)
         return
     if not message.echo_ns:
         state.announced_op = -1  # The member has not heard a heartbeat of this view yet.
-    checkpoints.on_report(state, slot, message.checkpoint)
+    quorum_checkpoints.on_report(state, slot, message.checkpoint)
     state.lags_ns[slot] = message.lag_ns
     clocks.on_answer(state, slot, message, now_ns)
     (state.roomy.add if message.has_room else state.roomy.discard)(slot)
@@ -173,4 +175,4 @@ def after_write(state: ReplicaState, ready: Ready, *, has_moved: bool) -> None:
             decide(state)
         elif may_vouch(state):
             send_ack(state, ready)
-    writing.pump(state, ready)
+    log_write.pump(state, ready)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.clock import FOREVER_NS
-from fusee.vr.deciding import beat
+from fusee.vr.commit import beat
 
 if TYPE_CHECKING:
     from fusee.vr.ready import Ready

@@ -14,9 +14,9 @@ import msgspec
 
 from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId, Checkpoint, Remembered, Unknown
+from fusee.vr.checkpoint.store_duties import StoreDuty
 from fusee.vr.messages import AnyMessage
-from fusee.vr.store_duties import StoreDuty
-from fusee.vr.table import Table
+from fusee.vr.reconfig.members import Table
 
 
 class Save(msgspec.Struct, frozen=True):

@@ -5,7 +5,7 @@ The driver reports each completed duty to the method named in `fusee.vr.ready`. 
 for a failed duty, because the driver then stops the replica (S-8).
 
 An input ends with `look`, which lets every sub-protocol do its pending work. While the replica is
-steady, the inputs of normal operation skip that step (`fusee.vr.steady`).
+steady, the inputs of normal operation skip that step (`fusee.vr.steady_state`).
 """
 
 from __future__ import annotations
@@ -16,24 +16,21 @@ from fusee.log.batch import BatchKind
 from fusee.vr import (
     backup,
     catch_up,
-    checkpointing,
-    checkpoints,
     deadlines,
-    epochs,
-    installing,
-    learning,
-    leaving,
-    mending,
+    exit_view,
+    log_install,
+    log_stage,
+    log_write,
     normal,
-    pacing,
     reads,
-    remembering,
-    staging,
-    steady,
+    repair,
+    resend_limit,
+    rollback_detection,
+    steady_state,
     view_change,
-    writing,
 )
-from fusee.vr.asking import may_ask
+from fusee.vr.batch_requests import may_ask
+from fusee.vr.checkpoint import dispatch, quorum_checkpoints
 from fusee.vr.messages import (
     Batches,
     CheckpointMessage,
@@ -58,6 +55,7 @@ from fusee.vr.messages import (
 )
 from fusee.vr.promises import on_saved
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Ready, Rewrite, Save, Stage, Write
+from fusee.vr.reconfig import epochs, learners
 from fusee.vr.restart import on_member_recovered
 from fusee.vr.state import ReplicaStatus
 
@@ -66,10 +64,10 @@ if TYPE_CHECKING:
 
     from fusee.log.batch import Batch
     from fusee.log.superblock import BatchId, Member
-    from fusee.vr.choice import Undecided
+    from fusee.vr.checkpoint.store_duties import StoreOutcome
+    from fusee.vr.log_selection import Undecided
     from fusee.vr.messages import AnyMessage
     from fusee.vr.state import ReplicaState
-    from fusee.vr.store_duties import StoreOutcome
 
 _DEAF = ReplicaStatus.RECOVERING, ReplicaStatus.BARRED
 _OF_ANYBODY = Reminder | Introduction
@@ -101,33 +99,33 @@ class Replica:
         """Handle a completed `Save`: the superblock is durable."""
         ready = Ready()
         if on_saved(self.state, saved, ready):
-            installing.on_promised(self.state, now_ns, ready)
+            log_install.on_promised(self.state, now_ns, ready)
         return self.look(ready, now_ns)
 
     def on_written(self, written: Write, now_ns: int) -> Ready:
         """Handle a completed `Write`: its batches are durable."""
         state = self.state
         ready = Ready(is_routine=state.is_steady)
-        normal.after_write(state, ready, has_moved=writing.on_completed(state, written))
+        normal.after_write(state, ready, has_moved=log_write.on_completed(state, written))
         return ready if state.is_steady else self.look(ready, now_ns)
 
     def on_rewritten(self, rewritten: Rewrite, now_ns: int) -> Ready:
         """Handle a completed `Rewrite`: a damaged batch is durable again."""
         ready = Ready()
-        has_moved = writing.on_rewritten(self.state, rewritten.batch, rewritten.log_gen)
+        has_moved = log_write.on_rewritten(self.state, rewritten.batch, rewritten.log_gen)
         normal.after_write(self.state, ready, has_moved=has_moved)
         return self.look(ready, now_ns)
 
     def on_installed(self, installed: Install, now_ns: int) -> Ready:
         """Handle a completed `Install`: the new log is durable."""
         ready = Ready()
-        installing.on_installed(self.state, installed, ready)
+        log_install.on_installed(self.state, installed, ready)
         return self.look(ready, now_ns)
 
     def on_staged(self, stage: Stage, now_ns: int) -> Ready:
         """Handle a completed `Stage`: its batches are in the open bracket."""
         ready = Ready()
-        staging.on_staged(self.state, stage, now_ns)
+        log_stage.on_staged(self.state, stage, now_ns)
         return self.look(ready, now_ns)
 
     def on_read(self, read: ReadLog, batches: Sequence[Batch], now_ns: int) -> Ready:
@@ -139,13 +137,13 @@ class Replica:
     def on_kept(self, kept: Keep, now_ns: int) -> Ready:
         """Handle a completed `Keep`: the checkpoint is recorded and the log is trimmed."""
         ready = Ready()
-        checkpoints.on_kept(self.state, kept, ready)
+        quorum_checkpoints.on_kept(self.state, kept, ready)
         return self.look(ready, now_ns)
 
     def on_store(self, outcome: StoreOutcome, now_ns: int) -> Ready:
         """Handle a result or a notification from the run store."""
         ready = Ready()
-        checkpointing.on_store(self.state, outcome, ready)
+        dispatch.on_store(self.state, outcome, ready)
         return self.look(ready, now_ns)
 
     def on_lost(self, batch: BatchId, now_ns: int) -> Ready:
@@ -155,7 +153,7 @@ class Replica:
         """
         ready = Ready()
         if self.state.status not in _DEAF:
-            mending.on_lost(self.state, batch, ready)
+            repair.on_lost(self.state, batch, ready)
         return self.look(ready, now_ns)
 
     def on_done(self, duty: Duty, now_ns: int) -> Ready:
@@ -201,11 +199,11 @@ class Replica:
         `state.table` has these members and this level. It lapses when the view ends.
         """
         state = self.state
-        return state.is_normal and state.is_primary and learning.wish(state, members, level)
+        return state.is_normal and state.is_primary and learners.wish(state, members, level)
 
     def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
         """Cancel the request for `members`, unless its batch has been proposed already."""
-        learning.forgo(self.state, members)
+        learners.forgo(self.state, members)
         return self.look(Ready(), now_ns)
 
     def give_up(self, batch: Undecided) -> bool:
@@ -261,8 +259,8 @@ class Replica:
         self.state.connected.add(slot)
         if self.state.status not in _DEAF:
             self.state.announced_op = -1
-            pacing.on_connected(self.state, slot)
-            remembering.on_connected(self.state, slot, ready)
+            resend_limit.on_connected(self.state, slot)
+            rollback_detection.on_connected(self.state, slot, ready)
         return self.look(ready, now_ns)
 
     def on_disconnected(self, slot: int, now_ns: int) -> Ready:
@@ -277,13 +275,13 @@ class Replica:
         ready = Ready()
         state = self.state
         is_suspect = slot == state.primary and not state.is_primary
-        if is_suspect and state.is_normal and leaving.would_leave(state, now_ns, ready):
+        if is_suspect and state.is_normal and exit_view.would_leave(state, now_ns, ready):
             view_change.enter(state, state.view + 1, now_ns, ready)
         return self.look(ready, now_ns)
 
     def suspect(self, now_ns: int) -> Ready:
         """Ask to leave the view for an operator, and keep asking while they contact the others."""
-        self.state.suspect_until_ns = now_ns + leaving.OPERATOR_NS
+        self.state.suspect_until_ns = now_ns + exit_view.OPERATOR_NS
         return self._suspect(self.state.primary, now_ns)
 
     def on_message(self, slot: int, message: AnyMessage, now_ns: int) -> Ready:
@@ -321,14 +319,14 @@ class Replica:
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
             return ready  # A guest has no vote (M-8).
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
-            remembering.remind(state, [slot], ready)
+            rollback_detection.remind(state, [slot], ready)
             return ready
         if message.view > state.view and not self._is_ahead(slot, message, now_ns, ready):
             return ready
         try:
             self._dispatch(slot, message, now_ns, ready)
-        except remembering.SetBack as fault:
-            return self.look(remembering.resign(state, fault), now_ns)
+        except rollback_detection.SetBack as fault:
+            return self.look(rollback_detection.resign(state, fault), now_ns)
         return self.look(ready, now_ns)
 
     def _is_ahead(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
@@ -348,7 +346,7 @@ class Replica:
             return True  # These do not depend on the view.
         # Heartbeats bypass the rate limit, which a replica that fetches an old view's log uses up.
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
-            installing.ask_view(state, slot, message.view, ready)
+            log_install.ask_view(state, slot, message.view, ready)
         return False
 
     def _dispatch(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> None:
@@ -365,9 +363,9 @@ class Replica:
             case DoViewChange():
                 view_change.on_do_view_change(state, slot, message, now_ns, ready)
             case StartView():
-                installing.on_start_view(state, slot, message, now_ns, ready)
+                log_install.on_start_view(state, slot, message, now_ns, ready)
             case GetView():
-                installing.on_get_view(state, slot, message, ready)
+                log_install.on_get_view(state, slot, message, ready)
             case GetLog():
                 catch_up.on_get_log(state, slot, message, ready)
             case LogRange():
@@ -376,21 +374,21 @@ class Replica:
                 catch_up.on_get_batches(state, slot, message, ready)
             case Batches():
                 if catch_up.on_batches(state, message, ready):
-                    installing.go_on(state, now_ns, ready)
+                    log_install.go_on(state, now_ns, ready)
             case Reminder():
-                remembering.on_reminder(state, slot, message, ready)
+                rollback_detection.on_reminder(state, slot, message, ready)
             case Introduction():
-                remembering.on_introduction(state, slot, message, ready)
+                rollback_detection.on_introduction(state, slot, message, ready)
             case Offer() | GetManifest() | Manifest() | GetChunk() | Chunk():
-                checkpointing.on_message(state, slot, message, ready)
+                dispatch.on_message(state, slot, message, ready)
             case EpochBegun():
                 pass  # This replica is in that epoch already.
 
     def _on_exit_view(self, slot: int, message: ExitView, now_ns: int, ready: Ready) -> None:
         state = self.state
         if message.view < state.view and state.is_normal and state.is_primary:
-            installing.start_others(state, [slot], ready)
-        elif leaving.on_exit_view(state, slot, message, now_ns):
+            log_install.start_others(state, [slot], ready)
+        elif exit_view.on_exit_view(state, slot, message, now_ns):
             view_change.enter(state, state.view + 1, now_ns, ready)
 
     def look(self, ready: Ready, now_ns: int) -> Ready:
@@ -399,16 +397,16 @@ class Replica:
         if self.state.status is ReplicaStatus.BARRED:
             return ready
         epochs.turn(self.state, now_ns, ready)
-        checkpointing.look(self.state, now_ns, ready)
+        dispatch.look(self.state, now_ns, ready)
         view_change.on_nothing_under_way(self.state, now_ns, ready)
         reads.confirm(self.state, now_ns, ready)
         self.state.check()
-        self.state.is_steady = steady.is_steady(self.state)
+        self.state.is_steady = steady_state.is_steady(self.state)
         if ready.messages:
             ready.messages[:] = [
                 (slot, message)
                 for slot, message in ready.messages
-                if pacing.may_send(self.state, slot, message, now_ns)
+                if resend_limit.may_send(self.state, slot, message, now_ns)
             ]
         for _, message in ready.messages:
             is_question = isinstance(message, GetView)

@@ -11,8 +11,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import View
-from fusee.vr import ending
 from fusee.vr.backup import acknowledge
+from fusee.vr.reconfig import epoch_end
 from fusee.vr.state import ReplicaStatus
 from fusee.vr.view_change import enter
 
@@ -49,7 +49,7 @@ def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     state.view_since_ns = now_ns
     state.unwritten_op = state.head_op + 1
     state.checkpoints.found_op = max(state.head_op, state.unknown_op_max)
-    ending.look(state)
+    epoch_end.look(state)
     if state.view > state.log_view:
         state.status = ReplicaStatus.VIEW_CHANGE
     elif state.is_primary:

@@ -18,13 +18,13 @@ from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered, Unknown
 from fusee.vr.announcements import Announcement, limit_right_to_act
 from fusee.vr.backoff import Backoff
-from fusee.vr.checkpoints import Checkpoints
-from fusee.vr.choice import Opinion, Undecided
+from fusee.vr.checkpoint.quorum_checkpoints import Checkpoints
 from fusee.vr.clocks import UNBOUNDED, TimeBounds
-from fusee.vr.learning import Wish
+from fusee.vr.log_selection import Opinion, Undecided
 from fusee.vr.messages import NOTHING, DoViewChange
 from fusee.vr.quorum import quorum_size
-from fusee.vr.table import Table
+from fusee.vr.reconfig.learners import Wish
+from fusee.vr.reconfig.members import Table
 from fusee.vr.tail import LogTail
 
 MS = 1_000_000

@@ -14,9 +14,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import View
-from fusee.vr import backoff, clocks, gaps, installing, remembering, staging
-from fusee.vr.choice import Chosen, Undecided, choose, opinion_of
-from fusee.vr.deciding import set_commit
+from fusee.vr import backoff, clocks, gaps, log_install, log_stage, rollback_detection
+from fusee.vr.commit import set_commit
+from fusee.vr.log_selection import Chosen, Undecided, choose, opinion_of
 from fusee.vr.messages import NOTHING, DoViewChange
 from fusee.vr.promises import may_vouch, save
 from fusee.vr.state import ReplicaStatus
@@ -36,9 +36,9 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     if state.status is ReplicaStatus.NORMAL:
         state.views_failed = 0
         ready.has_new_role = True
-        remembering.gather(state)
+        rollback_detection.gather(state)
         if state.is_primary and backoff.on_deposed(state, now_ns):
-            remembering.remind(state, state.others, ready)
+            rollback_detection.remind(state, state.others, ready)
     state.acked = ()
     state.view = View(view)
     state.status = ReplicaStatus.VIEW_CHANGE
@@ -135,7 +135,7 @@ def on_do_view_change(
     The message proves that f + 1 members left the previous view, or that its primary restarted
     (V-2).
     """
-    remembering.on_report(state, slot, message)
+    rollback_detection.on_report(state, slot, message)
     if message.log_view > state.heard_log_view:
         # That view may have begun after the operator abandoned a batch, and may have a different
         # batch at the same op (V-14).
@@ -145,7 +145,7 @@ def on_do_view_change(
     if message.view != state.view or not state.is_primary:
         return
     if state.is_normal:
-        installing.start_others(state, [slot], ready)
+        log_install.start_others(state, [slot], ready)
         return
     if may_vouch(state) and (state.job is None or not state.job.is_submitted):
         state.changes[slot] = message  # A member's newest report replaces its earlier one.
@@ -159,9 +159,9 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     if state.job is not None and state.job.is_submitted:
         return
-    believed = remembering.believed(state)
+    believed = rollback_detection.believed(state)
     if len(believed) < state.quorum:
-        remembering.remind(state, state.changes.keys() - believed.keys(), ready)
+        rollback_detection.remind(state, state.changes.keys() - believed.keys(), ready)
         return
     start, given_up = state.table.start, state.given_up
     choice = choose(state.commit, believed, state.quorum, start, given_up)
@@ -173,9 +173,9 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         if view is not None:
             enter(state, view, now_ns, ready)
         else:
-            staging.begin(state, choice.links, choice.commit, None, now_ns)
+            log_stage.begin(state, choice.links, choice.commit, None, now_ns)
     elif isinstance(choice, Chosen):
-        installing.begin(state, choice.links, choice.commit, None, now_ns, ready)
+        log_install.begin(state, choice.links, choice.commit, None, now_ns, ready)
 
 
 def _next_near(
@@ -198,6 +198,6 @@ def on_nothing_under_way(state: ReplicaState, now_ns: int, ready: Ready) -> None
     if state.status is not ReplicaStatus.VIEW_CHANGE:
         return
     if state.job is not None:
-        installing.go_on(state, now_ns, ready)
+        log_install.go_on(state, now_ns, ready)
     elif state.reported_view != state.view:
         report(state, now_ns, ready)

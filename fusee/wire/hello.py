@@ -21,7 +21,7 @@ from msgspec import Meta
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import MEMBERS_MAX
-from fusee.vr.table import GUESTS_FROM, guests_of
+from fusee.vr.reconfig.members import GUESTS_FROM, guests_of
 
 if TYPE_CHECKING:
     from collections.abc import Set as AbstractSet
@@ -102,7 +102,7 @@ class AdminHello(msgspec.Struct, frozen=True, array_like=True, tag="admin"):
 
 
 class AdminWelcome(msgspec.Struct, frozen=True, array_like=True, tag="admin_welcome"):
-    """The listener admits the operator and will answer requests (`fusee.wire.operators`)."""
+    """The listener admits the operator and will answer requests (`fusee.wire.admin_messages`)."""
 
     format: int
     version: Text
@@ -137,7 +137,8 @@ class Self(msgspec.Struct, frozen=True):
     epoch: int = 0
     members: tuple[Member, ...] = ()
     guests: tuple[Member, ...] = ()
-    """The non-members that are admitted, each under its guest number (`fusee.vr.table`)."""
+    """The non-members that are admitted, each under its guest number
+    (`fusee.vr.reconfig.members`)."""
     own: Member | None = None
     """The replica's own row, even while it is not in the member table."""
     origin: Origin | None = None

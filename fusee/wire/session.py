@@ -5,7 +5,7 @@
                                        ──Refused──>  then nothing
 
 Operator commands use the same listener. Once an operator is admitted, the session sets `visitor`
-and stops reading, and `fusee.io.visits` takes over.
+and stops reading, and `fusee.io.net.admin_connection` takes over.
 
 On a connection for calls, the session returns frame bodies unverified. The application's thread
 verifies them with `opened`, so that large payloads do not delay the node thread.

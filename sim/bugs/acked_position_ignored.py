@@ -1,5 +1,5 @@
 DESCRIPTION = "What a later frame says of how far the disk was durable is not looked at."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "        if envelope.durable_op > chain.op:"
 INSTEAD = "        if envelope.durable_op > envelope.op:"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Frames say that nothing was durable before them."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
             durable_op=durable_op,
             op=op,

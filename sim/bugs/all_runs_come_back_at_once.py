@@ -1,5 +1,5 @@
 DESCRIPTION = "A new primary replays all its runs at once, and new work waits its turn among them."
-MODULE = "fusee.engine.waking"
+MODULE = "fusee.engine.residency.takeover"
 FRAGMENT = "while len(replaying) < REPLAYS_MAX and"
 INSTEAD = "while"
 LEVEL = "cluster"

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "An engine that leads, as far as it knows, answers questions without asking the others."
 )
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = "        if self._confirm is None:"
 INSTEAD = "        if self._confirm is None or self.core.gate.committed:"
 LEVEL = "cluster"

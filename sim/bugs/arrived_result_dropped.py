@@ -1,5 +1,5 @@
 DESCRIPTION = "Closing forgets results that have arrived and wait for a turn."
-MODULE = "fusee.embed.life"
+MODULE = "fusee.runtime.lifecycle"
 FRAGMENT = """\
         for run in self.core.table.open_runs():
             keep_arrived(self.core, run)

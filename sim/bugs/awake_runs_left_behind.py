@@ -1,5 +1,5 @@
 DESCRIPTION = "Runs that were at work when an engine ended are not brought back from the store."
-MODULE = "fusee.engine.returning"
+MODULE = "fusee.engine.residency.resume"
 FRAGMENT = """\
                 _go_on(core, run)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "The store takes every open run for one that waits."
-MODULE = "fusee.engine.fold"
+MODULE = "fusee.engine.projection.fold"
 FRAGMENT = """\
         awake=int(not marks & (CLOSES | PARKS)),
 """

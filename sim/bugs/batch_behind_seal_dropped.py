@@ -1,5 +1,5 @@
 DESCRIPTION = "A damaged seal ends the log, also if the next batch lies whole behind it."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    if evidence.next_batch is not None and may_be_seal:"
 INSTEAD = "    if evidence.next_batch is not None and evidence.witness is not None:"
 LEVEL = "byte"

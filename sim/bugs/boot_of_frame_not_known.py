@@ -1,5 +1,5 @@
 DESCRIPTION = "A frame of a boot that the superblock does not know is taken for stale."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = """\
     if envelope.boot_count > chain.boot_count_max or envelope.accept_view > chain.view_max:
 """

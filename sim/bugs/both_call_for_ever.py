@@ -1,5 +1,5 @@
 DESCRIPTION = "Who is the one to call does so again, though the other has called meanwhile."
-MODULE = "fusee.io.peers"
+MODULE = "fusee.io.net.peers"
 FRAGMENT = "            if not agreed:\n"
 INSTEAD = "            if not agreed or slot > self.me.slot:\n"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member learns what is decided from a bracket that is not in force."
-MODULE = "fusee.log.assembly"
+MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
         stretch.commit_op = max(stretch.commit_op, batch.commit_op)
 """

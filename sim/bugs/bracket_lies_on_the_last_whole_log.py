@@ -1,5 +1,5 @@
 DESCRIPTION = "A bracket whose beginning is lost is put on the last log that could be read whole."
-MODULE = "fusee.log.assembly"
+MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
             self.settle(note.log_gen, note.base)
 """

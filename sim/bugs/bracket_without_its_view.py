@@ -1,5 +1,5 @@
 DESCRIPTION = "A bracket that a crash left without its promise is in force under the old log view."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
             log_view=content.view,
 """

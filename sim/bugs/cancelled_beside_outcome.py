@@ -1,5 +1,5 @@
 DESCRIPTION = "A step that is cancelled gets an outcome for that, beside one that waits to be seen."
-MODULE = "fusee.engine.steps"
+MODULE = "fusee.engine.ops.step"
 FRAGMENT = """\
     if has_arrived(run, op.position):
         return

@@ -1,5 +1,5 @@
 DESCRIPTION = "A frame counts as the next one if its batch fits, whoever wrote it."
-MODULE = "fusee.log.chain"
+MODULE = "fusee.log.recovery.chain"
 FUNCTION = "Chain.is_continued_by"
 REPLACEMENT = """\
 def is_continued_by(self, envelope: Envelope) -> bool:

@@ -1,5 +1,5 @@
 DESCRIPTION = "A store tells its group of a checkpoint that it has not flushed (RS-5)."
-MODULE = "fusee.store.keeper"
+MODULE = "fusee.store.applier"
 FRAGMENT = "        is_savepoint = is_savepoint or is_mark\n"
 INSTEAD = ""
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The superblock does not keep which batch a log begins behind (C-9)."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         bracket.begins_at = LogBase(*place, base.op, base.hash, *after, log_gen + 1)
 """

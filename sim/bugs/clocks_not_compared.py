@@ -1,5 +1,5 @@
 DESCRIPTION = "The clock of a primary counts, whatever those of the others say (TM-2)."
-MODULE = "fusee.node.seat"
+MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "GroupClock(below, clock)"
 INSTEAD = "clock"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A run ends, and the one that continues it begins in a group of its own."
-MODULE = "fusee.engine.continuing"
+MODULE = "fusee.engine.ops.continue_as_new"
 FRAGMENT = """\
     core.append_together([(run, [end], CLOSES), (fresh, [started, continues], marks)])
 """

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "A repaired batch is written behind the log, and nothing says what was last before it."
 )
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         yield from self._lay([frame, self._new_seal()], places)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "What has rotted in a log that is open stays so until it is opened again (H-5)."
-MODULE = "fusee.vr.mending"
+MODULE = "fusee.vr.repair"
 FRAGMENT = "        if state.others:\n"
 INSTEAD = "        if not state.others:\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A frame with a bad checksum and nothing behind it is taken for torn."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    known = EndClass.FAULTY if finding.case == 4 else EndClass.UNKNOWN"
 INSTEAD = "    known = EndClass.TORN"
 LEVEL = "byte"

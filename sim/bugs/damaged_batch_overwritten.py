@@ -1,5 +1,5 @@
 DESCRIPTION = "What follows a damaged last batch is written over it (S-15, B-4)."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         self._offset += size_bytes
 """

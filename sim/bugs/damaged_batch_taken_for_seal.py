@@ -1,5 +1,5 @@
 DESCRIPTION = "A damaged place is taken for a seal, though its header says that it is a batch."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    may_be_seal = finding.identity is None and not finding.has_older_unit"
 INSTEAD = "    may_be_seal = not finding.has_older_unit"
 LEVEL = "byte"

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "A damaged seal is taken for torn: it carries no batch, and what follows is forgotten."
 )
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = """\
         reason = "a damaged seal, and nothing proves that no batch followed it"
         return Finding(5, reason, envelope=envelope)

@@ -1,5 +1,5 @@
 DESCRIPTION = "Memory believes the run store about a run that it has not deleted yet."
-MODULE = "fusee.engine.table"
+MODULE = "fusee.engine.run_table"
 FRAGMENT = "        return ordinal in self._gone.get(workflow_id, ())"
 INSTEAD = "        return False"
 LEVEL = "full"

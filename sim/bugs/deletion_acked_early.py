@@ -1,5 +1,5 @@
 DESCRIPTION = "Somebody is told that a run is deleted before that is durable."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = "        await self.committed(ticket)"
 INSTEAD = ""
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Memory forgets a run when its deletion is appended, and nothing brings it back."
-MODULE = "fusee.engine.deleting"
+MODULE = "fusee.engine.commands.delete"
 FRAGMENT = "    core.gate.when(ticket, _is_committed, (core, run))"
 INSTEAD = "    _is_committed((core, run))"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A replica is whoever its directory says, whatever its code calls it (L-1)."
-MODULE = "fusee.embed.membership"
+MODULE = "fusee.runtime.backends.replicated"
 FRAGMENT = "    if own.name != cluster.me:\n"
 INSTEAD = "    if not own.name:\n"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A log whose end was in doubt goes on in the next segment, and what lay there stays."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = "            if writer.leaves_doubt:"
 INSTEAD = "            if writer.leaves_doubt and False:"
 LEVEL = "byte"

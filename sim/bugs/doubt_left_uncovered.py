@@ -1,5 +1,5 @@
 DESCRIPTION = "What is in doubt at the end of a member's log stays there once it is noted."
-MODULE = "fusee.io.member"
+MODULE = "fusee.io.wal.replica_open"
 FRAGMENT = """\
     if not end.is_certain:
 """

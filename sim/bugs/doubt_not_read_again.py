@@ -1,5 +1,5 @@
 DESCRIPTION = "An end in doubt is overwritten without a second look."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = "        end = scan.confirm(device.read)"
 INSTEAD = "        end = scan.end"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that finds no superblock makes itself a new one (L-1)."
-MODULE = "fusee.io.member"
+MODULE = "fusee.io.wal.replica_open"
 FRAGMENT = """\
     loaded = load_superblock(device)
     if loaded is None:
@@ -7,7 +7,7 @@ FRAGMENT = """\
 INSTEAD = """\
     loaded = load_superblock(device)
     if loaded is None:
-        from fusee.io.log_files import NewGroup, format_directory
+        from fusee.io.wal.files import NewGroup, format_directory
         from fusee.log.superblock import Member
         table = tuple(Member(slot, "", "", bytes([slot + 1]) * 16) for slot in range(3))
         format_directory(device, NewGroup(bytes(16), bytes(16), members=table), now_us=0)

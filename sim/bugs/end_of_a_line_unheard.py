@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "An application hears of the end of a connection only when something else is said to it."
 )
-MODULE = "fusee.io.lines"
+MODULE = "fusee.io.net.rpc"
 FRAGMENT = """\
         line.has_ended = True
         self._up.ring()

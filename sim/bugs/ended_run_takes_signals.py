@@ -1,5 +1,5 @@
 DESCRIPTION = "A run that has ended takes signals until its end is durable."
-MODULE = "fusee.engine.messages"
+MODULE = "fusee.engine.commands.messages"
 FRAGMENT = "    if isinstance(run, Finished) or not run.is_open:"
 INSTEAD = "    if isinstance(run, Finished):"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A deposed primary drops what its functions have finished, or still finish (LD-6)."
-MODULE = "fusee.embed.member"
+MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            self.forwarder.deposed(ended, running)\n"
 INSTEAD = ""
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The new members of a group that has a log begin as if there had never been one."
-MODULE = "fusee.io.founding"
+MODULE = "fusee.io.wal.bootstrap"
 FRAGMENT = """\
         unknown=Unknown(1, 0, founded.head.op) if founded.head.op else None,
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary without proof of its quorum calls step functions."
-MODULE = "fusee.io.step_runner"
+MODULE = "fusee.executor.runner"
 FRAGMENT = "            if self._monotonic_ns() >= self._log.may_act_until_ns:"
 INSTEAD = "            if self.closing:"
 LEVEL = "cluster"

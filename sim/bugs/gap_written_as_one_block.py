@@ -1,5 +1,5 @@
 DESCRIPTION = "A rebuilt log has one block for a gap of any length (S-23)."
-MODULE = "fusee.io.rebuild"
+MODULE = "fusee.io.wal.rebuild"
 FRAGMENT = "        for op in ops[1:]:\n"
 INSTEAD = "        for op in ops[:0]:\n"
 LEVEL = "group"

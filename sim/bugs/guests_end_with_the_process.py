@@ -1,5 +1,5 @@
 DESCRIPTION = "Who restarts before its epoch has begun lets the replaced in no more (M-6)."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = "outside=dropped if is_member else own,"
 INSTEAD = "outside=() if is_member else own,"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A planned handover cuts off the functions that run."
-MODULE = "fusee.embed.handover"
+MODULE = "fusee.runtime.backends.handover"
 FRAGMENT = "await self._runner.idle(grace_s)"
 INSTEAD = "pass"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The log of a member ends where a batch cannot be read, whatever lies behind."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if later is None and (is_torn or envelope is None):
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A damaged batch counts as torn if the one behind it was submitted beside it."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = (
     "        return (EndClass.TORN if finding.has_older_unit else EndClass.FAULTY), 10, text\n"
 )

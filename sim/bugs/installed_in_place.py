@@ -1,5 +1,5 @@
 DESCRIPTION = "The log of a new view is written over the batches that it replaces (I-1, B-4)."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         content.bracket = bracket = Bracket(log_gen, base, writer.header.number)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "The idempotency key of a step leaves out which run of the ID it is."
-MODULE = "fusee.io.attempt"
+MODULE = "fusee.executor.attempt"
 FRAGMENT = """\
         return f"{run.workflow_id}/{run.ordinal}/{self.op.position}"
 """

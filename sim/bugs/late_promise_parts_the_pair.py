@@ -1,5 +1,5 @@
 DESCRIPTION = "A promise that waited behind a bracket brings the old log view back."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         if content.view > log_view:
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "The directory of a learner begins at the time of its own clock (TM-2)."
-MODULE = "fusee.node.blank_node"
+MODULE = "fusee.node.admin.bootstrap"
 FRAGMENT = "format_directory(self._device, new, now_us=0)"
 INSTEAD = "format_directory(self._device, new, now_us=self._surroundings.clock.wall_us())"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary lists what its engine has heard of, and asks nobody (FR-2, Q-1)."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = """decided (FR-2).
         await self._confirmed()
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A list does not wait until the run store has what was committed before it."
-MODULE = "fusee.embed.finding"
+MODULE = "fusee.client.search"
 FRAGMENT = "        self._store.when_applied(op, then)"
 INSTEAD = "        then(None)"
 LEVEL = "full"

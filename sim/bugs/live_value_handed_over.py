@@ -1,5 +1,5 @@
 DESCRIPTION = "The code is given the object that the step returned, not what its bytes say."
-MODULE = "fusee.io.step_runner"
+MODULE = "fusee.executor.runner"
 FRAGMENT = "            payload, value = op.codec.roundtrip(value)"
 INSTEAD = "            payload = op.codec.encode(value)"
 LEVEL = "full"

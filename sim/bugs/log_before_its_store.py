@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "The log begins at a checkpoint in one write, and its store is named in the next (C-3)."
 )
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
             checkpoint=checkpoint,
             store_op=checkpoint.op,

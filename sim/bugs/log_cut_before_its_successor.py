@@ -1,5 +1,5 @@
 DESCRIPTION = "A log is cut where its successor will begin, before that is written (I-1)."
-MODULE = "fusee.log.assembly"
+MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
                 self.content.bracket = Bracket(envelope.log_gen, note.base, place.segment)
                 self._may"""

@@ -1,5 +1,5 @@
 DESCRIPTION = "A log goes up to the last mark but one, however little that is (C-15)."
-MODULE = "fusee.log.length"
+MODULE = "fusee.log.retained_length"
 FRAGMENT = "    left_bytes = kept_bytes // 2"
 INSTEAD = "    left_bytes = 0"
 LEVEL = "cluster"

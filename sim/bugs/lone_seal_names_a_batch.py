@@ -1,5 +1,5 @@
 DESCRIPTION = "A log begins behind the batch that a lone engine's seal names, which names none."
-MODULE = "fusee.log.starts"
+MODULE = "fusee.log.start_points"
 FRAGMENT = "before = content.log.head  #"
 INSTEAD = "before = batch if kind == FrameKind.SEAL else content.log.head  #"
 LEVEL = "group"

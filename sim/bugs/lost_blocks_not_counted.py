@@ -1,5 +1,5 @@
 DESCRIPTION = "A rebuilt log ends for certain at its last whole batch (S-22)."
-MODULE = "fusee.log.salvage"
+MODULE = "fusee.log.recovery.salvage"
 FRAGMENT = "                self.last_op += 1\n"
 INSTEAD = "                pass\n"
 LEVEL = "group"

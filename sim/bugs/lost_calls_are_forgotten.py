@@ -1,5 +1,5 @@
 DESCRIPTION = "When the connection to the primary breaks, calls that were on it go on waiting."
-MODULE = "fusee.embed.outgoing"
+MODULE = "fusee.client.pending_requests"
 FRAGMENT = " if is_lost(away.slot)]"
 INSTEAD = " if away.is_patient and is_lost(away.slot)]"
 LEVEL = "cluster"

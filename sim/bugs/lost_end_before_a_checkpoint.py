@@ -1,5 +1,5 @@
 DESCRIPTION = "A log goes on where it can be read, though its checkpoint is ahead of that (C-2)."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if content.log.head.op < checkpoint.op and not is_certain:
 """

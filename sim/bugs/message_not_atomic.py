@@ -1,5 +1,5 @@
 DESCRIPTION = "What a run sends is appended beside its own records, not with them."
-MODULE = "fusee.engine.appending"
+MODULE = "fusee.engine.append"
 FRAGMENT = """\
         return core.append_together(parts)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A message to another run is recorded, and the run that waits for it is not told."
-MODULE = "fusee.engine.appending"
+MODULE = "fusee.engine.append"
 FRAGMENT = "        messages.offer(core, receiver, message.name)"
 INSTEAD = "        pass"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A spare is used though a boot made it ready that the superblock does not know."
-MODULE = "fusee.io.log_files"
+MODULE = "fusee.io.wal.files"
 FRAGMENT = "    if header.first_seq > superblock.seq_floor:"
 INSTEAD = "    if header.first_seq > superblock.seq_floor and not is_ours:"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A step starts as soon as it is called: nobody waits for its scheduled record."
-MODULE = "fusee.engine.steps"
+MODULE = "fusee.engine.ops.step"
 FRAGMENT = "        elif ticket > core.gate.committed:"
 INSTEAD = "        elif ticket > core.log.appended:"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A ticket is compared without its reign (GN-2)."
-MODULE = "fusee.node.seat"
+MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "            if reached.reign == self.reign and isinstance(self.role, Leading):"
 INSTEAD = "            if isinstance(self.role, Leading):"
 LEVEL = "node"

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "An engine that is slow to listen never hears of the last commits of its reign (GN-3)."
 )
-MODULE = "fusee.node.seat"
+MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "        for reached in (news.before, news.reached):\n"
 INSTEAD = "        for reached in (news.reached,):\n"
 LEVEL = "node"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary whose disk is full refuses starts, and keeps the lead (GN-10)."
-MODULE = "fusee.node.handover_line"
+MODULE = "fusee.node.admin.handover"
 FRAGMENT = "        slot = self._node.passing.fitter()\n"
 INSTEAD = "        slot = None\n"
 LEVEL = "cluster"

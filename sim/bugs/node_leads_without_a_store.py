@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary keeps the lead while it waits for the store of another replica (GN-10)."
-MODULE = "fusee.node.passing"
+MODULE = "fusee.node.handover_policy"
 FRAGMENT = "        if self._state.checkpoints.fetch is not None:"
 INSTEAD = "        if False:"
 LEVEL = "cluster"

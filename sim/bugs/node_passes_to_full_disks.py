@@ -1,5 +1,5 @@
 DESCRIPTION = "A full primary hands over to members that have no room either (GN-10)."
-MODULE = "fusee.node.passing"
+MODULE = "fusee.node.handover_policy"
 FRAGMENT = "        return slot in state.roomy and state"
 INSTEAD = "        return state"
 LEVEL = "cluster"

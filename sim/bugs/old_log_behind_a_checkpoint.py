@@ -1,5 +1,5 @@
 DESCRIPTION = "A log that begins at a checkpoint is read from where the old one began (C-6)."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
             base=base,
             log_view=duty.view,

@@ -1,5 +1,5 @@
 DESCRIPTION = "A bracket is in force though its end was never written."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if content.log_gen == superblock.log_gen:
 """

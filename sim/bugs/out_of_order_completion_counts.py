@@ -1,5 +1,5 @@
 DESCRIPTION = "A write that ends takes those before it for written."
-MODULE = "fusee.log.writer"
+MODULE = "fusee.log.standalone_writer"
 FRAGMENT = "                if write.local_seq == local_seq:"
 INSTEAD = "                if write.local_seq <= local_seq:"
 LEVEL = "byte"

@@ -1,9 +1,9 @@
 DESCRIPTION = (
     "A wait that is given its signal leaves its timeout, which has fired, among what arrived."
 )
-MODULE = "fusee.engine.pairing"
+MODULE = "fusee.engine.ops.wait"
 FRAGMENT = """\
-    steps.forget_arrived(core, run, waiter.position)
+    step.forget_arrived(core, run, waiter.position)
 """
 INSTEAD = ""
 LEVEL = "full"

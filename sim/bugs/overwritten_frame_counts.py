@@ -1,5 +1,5 @@
 DESCRIPTION = "A frame behind one that came back is taken for stale, though it is newer (S-18)."
-MODULE = "fusee.log.chain"
+MODULE = "fusee.log.recovery.chain"
 FRAGMENT = "return is_later and follows_another and begins_write(envelope)"
 INSTEAD = "return False"
 LEVEL = "byte"

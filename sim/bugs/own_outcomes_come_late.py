@@ -1,5 +1,5 @@
 DESCRIPTION = "A new primary runs again what it finished in an earlier reign (LD-8)."
-MODULE = "fusee.embed.member"
+MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            self.forwarder.deliver()\n"
 INSTEAD = ""
 LEVEL = "cluster"

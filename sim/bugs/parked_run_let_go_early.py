@@ -1,5 +1,5 @@
 DESCRIPTION = "A parked run leaves memory before the store has its last records."
-MODULE = "fusee.engine.parking"
+MODULE = "fusee.engine.residency.park"
 FRAGMENT = "        if run.parked_op > core.table.index.applied_op:"
 INSTEAD = "        if run.parked_op > core.log.committed_op:"
 LEVEL = "full"

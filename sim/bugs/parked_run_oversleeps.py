@@ -1,5 +1,5 @@
 DESCRIPTION = "A run that is parked for long is never read back from the store."
-MODULE = "fusee.engine.parking"
+MODULE = "fusee.engine.residency.park"
 FRAGMENT = """\
             self._look_at(key.due_us - WINDOW_US // 2)  # The store names it then.
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A run is taken out of memory while one of its steps runs, and nobody brings it back."
-MODULE = "fusee.engine.parking"
+MODULE = "fusee.engine.residency.park"
 FRAGMENT = """\
     if run.queued or run.inbox or run.in_flight or run.queries or program.ending is not None:
         return False

@@ -1,5 +1,5 @@
 DESCRIPTION = "A run is parked as if only a signal could wake it."
-MODULE = "fusee.engine.parking"
+MODULE = "fusee.engine.residency.park"
 FRAGMENT = "[Parked(core.log.now_us(), due_us)]"
 INSTEAD = "[Parked(core.log.now_us())]"
 LEVEL = "full"

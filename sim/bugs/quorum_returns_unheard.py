@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "Nobody tells the engine that its quorum is back, and what waits for that goes on waiting."
 )
-MODULE = "fusee.node.seat"
+MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "news.is_halted != before.is_halted or news.renewals != before.renewals:"
 INSTEAD = "news.is_halted and not before.is_halted:"
 LEVEL = "cluster"

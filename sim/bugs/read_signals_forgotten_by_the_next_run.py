@@ -1,5 +1,5 @@
 DESCRIPTION = "A signal that is sent again after its run was continued is read a second time."
-MODULE = "fusee.engine.continuing"
+MODULE = "fusee.engine.ops.continue_as_new"
 FRAGMENT = "    known = _known_after(run, set(numbers))"
 INSTEAD = '    known = b""'
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A backup skips committed records that fit no run it knows (E-4)."
-MODULE = "fusee.engine.recovery"
+MODULE = "fusee.engine.projection.recovery"
 FRAGMENT = "        except msgspec.ValidationError as error:\n"
 INSTEAD = """\
         except DamagedTable:

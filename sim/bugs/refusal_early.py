@@ -1,5 +1,5 @@
 DESCRIPTION = "A refused call answers at once, although what it rests on may still be lost."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = "            await self.committed(refused.ticket)"
 INSTEAD = ""
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "An operator is told that a replica is a member as soon as that is wished (M-11)."
-MODULE = "fusee.node.member_changes"
+MODULE = "fusee.node.admin.reconfig"
 FRAGMENT = "        self._node.change(members, tell, level)\n"
 INSTEAD = "        self._node.change(members, tell, level)\n        tell(True)\n"
 LEVEL = "cluster"

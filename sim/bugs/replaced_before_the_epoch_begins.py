@@ -1,5 +1,5 @@
 DESCRIPTION = "A replacement is called done while the group may still need the old member (M-6)."
-MODULE = "fusee.cli.cluster_replace"
+MODULE = "fusee.cli.cluster.replace"
 FRAGMENT = "    await until_led(target, (address,), epoch, deadline)\n"
 INSTEAD = ""
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A directory that knows another one in its slot does not open again (M-6)."
-MODULE = "fusee.io.group_log"
+MODULE = "fusee.io.wal.replica"
 FRAGMENT = "outside=dropped if is_member else own,"
 INSTEAD = "outside=dropped if is_member else superblock.outside,"
 LEVEL = "cluster"

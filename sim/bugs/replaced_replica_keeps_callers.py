@@ -1,5 +1,5 @@
 DESCRIPTION = "Calls at a replica that was replaced go on looking for a primary (CA-11)."
-MODULE = "fusee.embed.carrier"
+MODULE = "fusee.client.router"
 FRAGMENT = "        return not self._roles.is_replaced\n"
 INSTEAD = "        return True\n"
 LEVEL = "cluster"

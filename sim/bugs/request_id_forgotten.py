@@ -1,5 +1,5 @@
 DESCRIPTION = "Which request began an older run of an ID is kept in memory only."
-MODULE = "fusee.engine.table"
+MODULE = "fusee.engine.run_table"
 FRAGMENT = """\
                 chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
                 chain[before.ordinal] = None

@@ -1,5 +1,5 @@
 DESCRIPTION = "An attempt that fails in a replay has its retry armed then and at the end (J-10)."
-MODULE = "fusee.engine.steps"
+MODULE = "fusee.engine.ops.step"
 FRAGMENT = "    if program is None or program.machine.replaying:"
 INSTEAD = "    if program is None:"
 LEVEL = "full"

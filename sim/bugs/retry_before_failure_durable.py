@@ -1,5 +1,5 @@
 DESCRIPTION = "A retry without delay starts before the failure ahead of it is durable."
-MODULE = "fusee.engine.firing"
+MODULE = "fusee.engine.due_timers"
 FRAGMENT = "        core.gate.when(run.last_ticket, core.start, (run, op))"
 INSTEAD = "        core.start((run, op))"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Who was found waiting makes room some iterations later, whatever he does by then."
-MODULE = "fusee.engine.budget"
+MODULE = "fusee.engine.residency.memory_budget"
 FRAGMENT = "            if _may_leave(run, now_us) and _waits_since_us(run) == since_us:"
 INSTEAD = "            if run.program is not None:"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A replica goes on with a run store that is damaged, or with none (C-17)."
-MODULE = "fusee.vr.checkpointing"
+MODULE = "fusee.vr.checkpoint.dispatch"
 FRAGMENT = "            state.checkpoints.ruined_op = outcome.store_op\n"
 INSTEAD = "            pass\n"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "An engine goes by its own clock, also where that is behind the time of the log."
-MODULE = "fusee.node.engine_log"
+MODULE = "fusee.node.commit_log_base"
 FRAGMENT = """\
         if now_us > self.recent_us:
             self.recent_us = now_us

@@ -1,5 +1,5 @@
 DESCRIPTION = "A log may begin with a segment before which an unnamed batch is missing."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = "is_clear = not self._assembly.may_miss_batch"
 INSTEAD = "is_clear = True"
 LEVEL = "group"

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "The next segment is entered in the superblock when it is planned, before its file is there."
 )
-MODULE = "fusee.io.open_log"
+MODULE = "fusee.io.wal.log_base"
 FRAGMENT = """\
         return self._writer.plan_next(is_needed=is_needed)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A new segment is not entered in the superblock."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
                 self.save_superblock(msgspec.structs.replace(self.superblock, segment_max=number))
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A segment that is shorter than it was made is read as if zeros followed."
-MODULE = "fusee.log.scan"
+MODULE = "fusee.log.recovery.standalone_scan"
 FRAGMENT = "        is_whole = len(read(header.file, last, BLOCK_SIZE)) == BLOCK_SIZE"
 INSTEAD = "        is_whole = len(read(header.file, last, BLOCK_SIZE)) <= BLOCK_SIZE"
 LEVEL = "byte"

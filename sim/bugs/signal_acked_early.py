@@ -1,5 +1,5 @@
 DESCRIPTION = "A signal is acknowledged when it is appended."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = "        await self.committed(signalled.ticket)"
 INSTEAD = ""
 LEVEL = "full"

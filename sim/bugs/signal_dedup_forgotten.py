@@ -1,5 +1,5 @@
 DESCRIPTION = "The ids of signals that were read are not known any more after a recovery."
-MODULE = "fusee.engine.run"
+MODULE = "fusee.engine.run_state"
 FRAGMENT = """\
         self.ids[record.signal_id] = record.payload
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A start is acknowledged when it is appended."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = """\
         if request.is_acknowledged:
             await self.committed(admitted.ticket)

@@ -1,5 +1,5 @@
 DESCRIPTION = "A function that returns because it was asked to stop counts (LD-6)."
-MODULE = "fusee.io.attempt"
+MODULE = "fusee.executor.attempt"
 FRAGMENT = "        self.saw_stop = True\n        return True"
 INSTEAD = "        return True"
 LEVEL = "cluster"

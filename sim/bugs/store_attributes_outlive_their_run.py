@@ -1,5 +1,5 @@
 DESCRIPTION = "A list finds an old run by its search attributes after its row is deleted."
-MODULE = "fusee.store.attributes"
+MODULE = "fusee.store.search.attribute_index"
 FRAGMENT = "DELETE FROM attributes WHERE number = old.number;"
 INSTEAD = "SELECT 1;"
 LEVEL = "store"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A list still finds a run by what its code has taken back."
-MODULE = "fusee.store.attributes"
+MODULE = "fusee.store.search.attribute_index"
 FRAGMENT = "        connection.execute(_DELETE, (rows,))"
 INSTEAD = "        pass"
 LEVEL = "store"

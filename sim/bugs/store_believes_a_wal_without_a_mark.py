@@ -1,5 +1,5 @@
 DESCRIPTION = "Only the WAL of a store that was marked as damaged is written anew (RS-29)."
-MODULE = "fusee.store.opening"
+MODULE = "fusee.store.validation"
 FRAGMENT = "place.renew_wal()"
 INSTEAD = "place.is_condemned and place.renew_wal()"
 LEVEL = "files"

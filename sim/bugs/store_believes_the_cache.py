@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "Behind a failed flush the next process goes on with the WAL as the cache shows it (RS-29)."
 )
-MODULE = "fusee.store.opening"
+MODULE = "fusee.store.validation"
 FRAGMENT = "place.renew_wal()"
 INSTEAD = "pass"
 LEVEL = "files"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Behind a failed flush a close copies the WAL into the file (RS-29)."
-MODULE = "fusee.store.places"
+MODULE = "fusee.store.location"
 FRAGMENT = "if self.is_condemned and not self.is_empty:"
 INSTEAD = "if False:"
 LEVEL = "files"

@@ -1,5 +1,5 @@
 DESCRIPTION = "That a store could not be given its WAL is not heard."
-MODULE = "fusee.store.opening"
+MODULE = "fusee.store.validation"
 FRAGMENT = '{mode}").fetchall()'
 INSTEAD = '{mode}")'
 LEVEL = "files"

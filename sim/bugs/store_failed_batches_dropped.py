@@ -1,5 +1,5 @@
 DESCRIPTION = "The batches of a failed transaction are not applied any more."
-MODULE = "fusee.store.keeper"
+MODULE = "fusee.store.applier"
 FRAGMENT = """\
         self._taken_op -= len(done.batches)
         self._put_back(done.batches)

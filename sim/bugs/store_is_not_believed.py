@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint waits until a quorum says again that its batches are decided (C-14)."
-MODULE = "fusee.vr.checkpoints"
+MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "        set_commit(state, known.made.op)\n"
 INSTEAD = "        pass\n"
 LEVEL = "cluster"

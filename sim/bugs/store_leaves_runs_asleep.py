@@ -1,5 +1,5 @@
 DESCRIPTION = "A parked run that got a signal is taken for parked."
-MODULE = "fusee.engine.fold"
+MODULE = "fusee.engine.projection.fold"
 FRAGMENT = "awake=int(not marks & (CLOSES | PARKS)),"
 INSTEAD = "awake=int(row.awake and not marks & (CLOSES | PARKS)),"
 LEVEL = "store"

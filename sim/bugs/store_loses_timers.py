@@ -1,5 +1,5 @@
 DESCRIPTION = "A parked run is filed without the time at which it is due."
-MODULE = "fusee.engine.fold"
+MODULE = "fusee.engine.projection.fold"
 FRAGMENT = "due_us = parked.due_us"
 INSTEAD = "due_us = 0"
 LEVEL = "store"

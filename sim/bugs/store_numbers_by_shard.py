@@ -1,5 +1,5 @@
 DESCRIPTION = "Runs of one batch are numbered by shard."
-MODULE = "fusee.engine.fold"
+MODULE = "fusee.engine.projection.fold"
 FRAGMENT = """\
         began.sort(key=itemgetter(0, 1, 2))
 """

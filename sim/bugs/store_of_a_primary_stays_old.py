@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary goes on with its old store when it has taken another one (RS-20)."
-MODULE = "fusee.embed.member"
+MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "        if self.roles.takes_calls:"
 INSTEAD = "        if False:"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The store takes from the log what the run table does not know yet."
-MODULE = "fusee.store.keeper"
+MODULE = "fusee.store.applier"
 FRAGMENT = "if batch.op <= self._fed_op"
 INSTEAD = "if batch.op"
 LEVEL = "store"

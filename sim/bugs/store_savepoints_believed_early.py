@@ -1,5 +1,5 @@
 DESCRIPTION = "The log is told of each transaction as if it had been flushed (RS-5)."
-MODULE = "fusee.store.keeper"
+MODULE = "fusee.store.applier"
 FRAGMENT = "        if done.is_savepoint:"
 INSTEAD = "        if done.batches:"
 LEVEL = "store"

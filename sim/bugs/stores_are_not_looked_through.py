@@ -1,5 +1,5 @@
 DESCRIPTION = "Damage in a run store waits for somebody who asks for that run (RS-22)."
-MODULE = "fusee.store.scrubbing"
+MODULE = "fusee.store.scrubber"
 FRAGMENT = "        if self._is_over or now_ns < self._due_ns:\n"
 INSTEAD = "        if now_ns >= 0:\n"
 LEVEL = "cluster"

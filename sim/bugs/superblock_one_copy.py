@@ -1,5 +1,5 @@
 DESCRIPTION = "An update of the superblock is done when one copy is written."
-MODULE = "fusee.io.log_files"
+MODULE = "fusee.io.wal.files"
 FRAGMENT = """\
     verified = yield from _copies(device, stored, range(sb.COPY_COUNT))
     if verified < sb.WRITE_QUORUM:

@@ -1,5 +1,5 @@
 DESCRIPTION = "A copy of the superblock that was written is believed, and not read back."
-MODULE = "fusee.io.log_files"
+MODULE = "fusee.io.wal.files"
 FRAGMENT = "        bad = sb.not_as_written(read_copies(device), stored)\n"
 INSTEAD = "        bad = []\n"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Sync steps start however late the node's thread is (ST-10)."
-MODULE = "fusee.embed.member"
+MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            runner.admit_by_lag(membership.measure_lag)"
 INSTEAD = "            pass"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A store of chunks begins with a WAL, which a power cut brings back (RS-28)."
-MODULE = "fusee.store.export"
+MODULE = "fusee.store.checkpoint.export"
 FRAGMENT = "chunk.state, has_wal=False)\n"
 INSTEAD = 'chunk.state)\n            set_journal(self._database.connection, "OFF")\n'
 LEVEL = "files"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A store that was made of chunks is put in force before it is flushed (C-13)."
-MODULE = "fusee.store.export"
+MODULE = "fusee.store.checkpoint.export"
 FRAGMENT = "        database.apply((), is_savepoint=True)\n"
 INSTEAD = "        database.apply(())\n"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A deposed primary sends what a function brings after its timeout (ST-7)."
-MODULE = "fusee.io.step_runner"
+MODULE = "fusee.executor.runner"
 FRAGMENT = "        attempt.forward = None\n        if not attempt.is_lost"
 INSTEAD = "        if not attempt.is_lost"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A unit that was never written is not taken for proof that the frame is torn."
-MODULE = "fusee.log.damage"
+MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    return any(is_older(seq, newest_seq) for seq in seqs)"
 INSTEAD = "    return all(is_older(seq, newest_seq) for seq in seqs)"
 LEVEL = "byte"

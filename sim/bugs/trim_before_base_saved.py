@@ -1,5 +1,5 @@
 DESCRIPTION = "A trim renames segments first and saves the new base of the log second."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
         self.save_superblock(msgspec.structs.replace(superblock, base=trim.base))
         try:

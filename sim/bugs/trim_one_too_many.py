@@ -1,5 +1,5 @@
 DESCRIPTION = "A trim lets go of the segment whose last batch is the first that is needed."
-MODULE = "fusee.log.writer"
+MODULE = "fusee.log.standalone_writer"
 FRAGMENT = "            is_needed = after.base.op >= before_op or"
 INSTEAD = "            is_needed = after.base.op > before_op or"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A run whose end was not decided stays ended on the deposed primary."
-MODULE = "fusee.engine.undo"
+MODULE = "fusee.engine.projection.undo"
 FRAGMENT = "    if group.marks & CLOSES:"
 INSTEAD = "    if group.marks & CLOSES and group.marks & STARTS:"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member's log ends for certain before a block that cannot be read (S-9)."
-MODULE = "fusee.log.member_scan"
+MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = "is_certain = finding.has_older_unit and not self._assembly.may_miss_batch"
 INSTEAD = "is_certain = not self._assembly.may_miss_batch"
 LEVEL = "group"

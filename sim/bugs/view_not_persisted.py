@@ -1,5 +1,5 @@
 DESCRIPTION = "A replica leads its next view before that is on disk."
-MODULE = "fusee.embed.assembly"
+MODULE = "fusee.runtime.backends.standalone"
 FRAGMENT = """\
             view=state.view,
             log_view=state.log_view,

@@ -1,5 +1,5 @@
 DESCRIPTION = "A log that ends before the batch its superblock vouches for is opened."
-MODULE = "fusee.log.scan"
+MODULE = "fusee.log.recovery.standalone_scan"
 FRAGMENT = "        if durable_op > chain.op:"
 INSTEAD = "        if durable_op > chain.op and evidence.is_later_frame:"
 LEVEL = "byte"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member acknowledges beyond a batch that it cannot read (H-2)."
-MODULE = "fusee.vr.writing"
+MODULE = "fusee.vr.log_write"
 FRAGMENT = "OpNumber(state.tail.first_not_durable(before_op) - 1)"
 INSTEAD = "OpNumber(state.tail.first_in_memory() - 1)"
 LEVEL = "protocol"

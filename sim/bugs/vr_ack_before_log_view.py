@@ -1,5 +1,5 @@
 DESCRIPTION = "A member acknowledges in a view before the superblock says whose log it holds (G-2)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         _adopt(state, job, (), ready)  # The local log is already identical to the new one.
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "Only the primary knows who has acknowledged what (RM-1)."
-MODULE = "fusee.vr.deciding"
+MODULE = "fusee.vr.commit"
 FRAGMENT = """\
         acked=tuple(state.durable.get(slot, 0) for slot in range(state.member_count)),
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "Acks of an earlier view count in the next one (V-8)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = (
     "    state.durable = {state.slot: state.durable_op}  # V-8: acks of an earlier view are void.\n"
 )

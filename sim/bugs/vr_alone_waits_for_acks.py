@@ -1,5 +1,5 @@
 DESCRIPTION = "A group of one waits for acks of what its log holds, and nobody gives any (N-2)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "    decide(state)  # In a group of one, no ack will arrive to trigger the commit.\n"
 INSTEAD = ""
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Each question that is repeated is answered with another megabyte (H-6)."
-MODULE = "fusee.vr.pacing"
+MODULE = "fusee.vr.resend_limit"
 FRAGMENT = "    if now_ns < until_ns:\n"
 INSTEAD = "    if False:\n"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The back-off also applies to a primary that has asked to leave its view (N-14)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = " and not has_abdicated"
 INSTEAD = ""
 LEVEL = "protocol"

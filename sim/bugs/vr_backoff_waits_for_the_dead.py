@@ -1,5 +1,5 @@
 DESCRIPTION = "The back-off also applies to a primary that is not connected (N-14)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = "primary in state.connected and "
 INSTEAD = ""
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The head of any member of the view ends a doubt (H-12)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = " if tells_head and state.is_normal and state.is_primary else -1\n"
 INSTEAD = " if tells_head else -1\n"
 LEVEL = "group"

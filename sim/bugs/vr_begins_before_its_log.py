@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary begins its view while the log of it is still being written (V-7)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     ready.install = Install(job.view, job.base, staged, batches, job.start, head, job.checkpoint)
 """

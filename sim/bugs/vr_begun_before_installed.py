@@ -1,5 +1,5 @@
 DESCRIPTION = "A view goes on with a log that is not installed yet, after any superblock write."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "or not job.is_installed"
 INSTEAD = "or False"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A store is taken for the checkpoint it was built for, whatever it holds (C-13)."
-MODULE = "fusee.vr.fetching"
+MODULE = "fusee.vr.checkpoint.fetch"
 FRAGMENT = "    if outcome.content_id == fetch.checkpoint.content_id:\n"
 INSTEAD = "    if outcome.content_id:\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint is taken while the write of its batch is in flight (C-5)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = "checkpoint.op >= state.tail.first_in_memory()"
 INSTEAD = "False"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint whose batch lies in a gap is not used until the gap is filled (H-9)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = "    state.tail.name(checkpoint.at)"
 INSTEAD = "    pass"
 LEVEL = "group"

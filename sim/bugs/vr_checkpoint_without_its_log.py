@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint takes the place of the whole log, and what followed it is gone (C-6)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = """\
         known.keeping = ready.keep = Keep(checkpoint, known.floor_op, is_fetched=True)
     elif state.head_op < checkpoint.op:

@@ -1,5 +1,5 @@
 DESCRIPTION = "Run stores are not compared (C-1)."
-MODULE = "fusee.vr.checkpoints"
+MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "named.count(one),"
 INSTEAD = "sum(other.hash == one.hash for other in named),"
 LEVEL = "protocol"

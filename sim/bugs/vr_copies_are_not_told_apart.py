@@ -1,5 +1,5 @@
 DESCRIPTION = "A directory may speak that is a copy of another one which speaks, too (L-5)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "said.boot > state.boot or not _had_life(state, said)"
 INSTEAD = "False"
 LEVEL = "protocol"

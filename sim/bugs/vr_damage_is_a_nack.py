@@ -1,5 +1,5 @@
 DESCRIPTION = "A damaged batch counts as one that was never acknowledged (8.2)."
-MODULE = "fusee.vr.choice"
+MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
                 nacks += held.place is Place.MEMORY
 """

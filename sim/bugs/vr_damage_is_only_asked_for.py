@@ -1,5 +1,5 @@
 DESCRIPTION = "A batch that is in no log is asked for, and no checkpoint is offered for it (C-4)."
-MODULE = "fusee.vr.donating"
+MODULE = "fusee.vr.checkpoint.serve"
 FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
 INSTEAD = "    if asked.after is not None and min(ops) <= state.checkpoints.own.op:\n"
 LEVEL = "protocol"

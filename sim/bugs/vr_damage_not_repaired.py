@@ -1,5 +1,5 @@
 DESCRIPTION = "Nobody is asked for batches that are damaged (H-1)."
-MODULE = "fusee.vr.asking"
+MODULE = "fusee.vr.batch_requests"
 FRAGMENT = """\
     if damaged:
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A report counts, though others know that its member has acknowledged more (RM-3)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "            denying.add(row.slot)\n"
 INSTEAD = "            pass\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member stays in doubt about ops that its primary never ordered (H-12)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "    _limit_doubt(state, message, ready)\n"
 INSTEAD = ""
 LEVEL = "group"

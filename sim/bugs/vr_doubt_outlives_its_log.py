@@ -1,5 +1,5 @@
 DESCRIPTION = "A member stays in doubt about a batch that a later view has dropped (V-11)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     state.unknown, state.unknown_op_max = None, 0
 """

@@ -1,6 +1,6 @@
 DESCRIPTION = "A table that a new view has dropped is remembered (M-9)."
-MODULE = "fusee.vr.installing"
-FRAGMENT = "    ending.look(state)\n"
+MODULE = "fusee.vr.log_install"
+FRAGMENT = "    epoch_end.look(state)\n"
 INSTEAD = ""
 LEVEL = "protocol"
 SCENARIO = "dropped_tables_are_forgotten"

@@ -1,5 +1,5 @@
 DESCRIPTION = "What an older log view holds below the start of the newest is dropped (8.3 step 3)."
-MODULE = "fusee.vr.choice"
+MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             _note(hashes, change.vouch.op, change.vouch.hash)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A backup stays on the short path with the end of its epoch in its log (N-16)."
-MODULE = "fusee.vr.ending"
+MODULE = "fusee.vr.reconfig.epoch_end"
 FRAGMENT = "        state.is_steady = False  # A commit may now begin the next epoch.\n"
 INSTEAD = ""
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A learner becomes a member before it has the log (M-1)."
-MODULE = "fusee.vr.learning"
+MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "    return all(\n"
 INSTEAD = "    return True or all(\n"
 LEVEL = "protocol"

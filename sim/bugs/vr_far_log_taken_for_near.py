@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that a StartView does not reach takes its own batches for decided ones."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "    if has_gap or (ids[0].op > state.commit_op and not state.tail.holds(ids[0])):"
 INSTEAD = "    if has_gap or ids[0].op > state.head_op:"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A batch that this log has let go of is taken for another one than the new view's."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "        if link.op <= state.commit_op and mine is not None and mine != link.hash:"
 INSTEAD = "        if link.op <= state.commit_op and mine != link.hash:"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A log that was kept for a late replica stays so though the disk is full (C-16)."
-MODULE = "fusee.vr.checkpoints"
+MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = " or (known.has_more and state.is_full):"
 INSTEAD = ":"
 LEVEL = "protocol"

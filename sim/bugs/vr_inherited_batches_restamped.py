@@ -1,5 +1,5 @@
 DESCRIPTION = "A new primary orders what it inherited once more, under its own view (B-1)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     job.is_submitted = True
     if not job.links"""

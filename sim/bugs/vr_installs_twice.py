@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that hears twice how a view begins installs its log twice (V-10)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     if state.job is not None:
         return  # A duplicate: the first StartView is being installed.

@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint is installed that the own log is ahead of (C-7)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = "    if known.fetch.checkpoint.op <= state.whole_op and not is_needed:\n"
 INSTEAD = "    if known.fetch.checkpoint.op <= 0:\n"
 LEVEL = "protocol"

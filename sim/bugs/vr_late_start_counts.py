@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that waits for a view takes the log of an earlier one for it (V-10)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "    if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:\n"
 INSTEAD = "    if state.status is not ReplicaStatus.VIEW_CHANGE:\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Who asks for batches all the time never comes to ask for a later table (M-5)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "not isinstance(message, Prepare) or may_ask(state, now_ns)"
 INSTEAD = "may_ask(state, now_ns)"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary orders batches before the superblock says that it leads (G-4)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         _adopt(state, job, (), ready)  # The local log is already identical to the new one.
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A change of members takes the group back to the first level (K-4)."
-MODULE = "fusee.vr.learning"
+MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "max(level, state.table.format_level)"
 INSTEAD = "max(level, 1)"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that missed a raise learns the epoch, but not its level (K-4)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "message.start, 0, message.format_level)"
 INSTEAD = "message.start)"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A format level is raised as soon as a quorum reads it (K-4)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "not announcements.slots_unready_for(state, level)"
 INSTEAD = "len(announcements.slots_unready_for(state, level)) < state.quorum"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The log is let go of as soon as this member has a checkpoint (C-4)."
-MODULE = "fusee.vr.checkpoints"
+MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "    floor_op = max(known.floor_op, min(before.op, known.settled_op))\n"
 INSTEAD = "    floor_op = max(known.floor_op, before.op)\n"
 LEVEL = "protocol"

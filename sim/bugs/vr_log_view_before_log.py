@@ -1,5 +1,5 @@
 DESCRIPTION = "The log view is durable before the log it vouches for (I-2)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "    batches = tuple(body for link"
 INSTEAD = """\
     state.log_view, state.vouch = View(job.view), job.start

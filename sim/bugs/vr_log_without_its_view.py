@@ -1,5 +1,5 @@
 DESCRIPTION = "A replica that has moved on keeps the old log view for the new log (I-3)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     state.log_view = View(job.view)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "The log behind a checkpoint goes while a member makes its store of that (C-16)."
-MODULE = "fusee.vr.checkpoints"
+MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "        is_awaited = (known.is_awaited or known.was_awaited) and not state.is_full"
 INSTEAD = "        is_awaited = False"
 LEVEL = "protocol"

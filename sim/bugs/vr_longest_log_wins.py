@@ -1,5 +1,5 @@
 DESCRIPTION = "The longest log is chosen, whatever view it is of (8.3 step 1)."
-MODULE = "fusee.vr.choice"
+MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
     log_view = max(change.log_view for change in said.values())
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "Whoever was made for a slot takes itself for its member (M-10)."
-MODULE = "fusee.vr.table"
+MODULE = "fusee.vr.reconfig.members"
 FRAGMENT = "            if member.incarnation == incarnation:\n"
 INSTEAD = "            if member.slot == slot:\n"
 LEVEL = "protocol"

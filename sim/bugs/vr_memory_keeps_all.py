@@ -1,5 +1,5 @@
 DESCRIPTION = "Decided batches leave memory only for their size, never for their number (J15)."
-MODULE = "fusee.vr.deciding"
+MODULE = "fusee.vr.commit"
 FRAGMENT = "kept_batches=kept_batches"
 INSTEAD = "kept_batches=op"
 LEVEL = "protocol"

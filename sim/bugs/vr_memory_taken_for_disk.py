@@ -1,5 +1,5 @@
 DESCRIPTION = "Batches of a new view's log that are only in memory are not written with it (V-7)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         if entry is None or entry.hash != link.hash or entry.place is not Place.DURABLE:
 """

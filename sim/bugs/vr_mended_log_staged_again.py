@@ -1,5 +1,5 @@
 DESCRIPTION = "A member waits for batches that it has itself, since one before them was damaged."
-MODULE = "fusee.vr.staging"
+MODULE = "fusee.vr.log_stage"
 FRAGMENT = """\
         staged = state.staged = Staged(own, own)
         job.base = own

@@ -1,10 +1,10 @@
 DESCRIPTION = "Whoever is to be a member helps to decide about that (M-4)."
-MODULE = "fusee.vr.learning"
+MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "        state.wish.durable[guest] = message.durable.op\n"
 INSTEAD = """\
         state.wish.durable[guest] = message.durable.op
         if state.ending is not None:
-            from fusee.vr.deciding import decide
+            from fusee.vr.commit import decide
 
             state.durable[guest] = message.durable.op
             decide(state)

@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint is taken while the superblock is told of the one before it (C-7)."
-MODULE = "fusee.vr.fetching"
+MODULE = "fusee.vr.checkpoint.fetch"
 FRAGMENT = "    if keeping is not None and keeping.is_fetched:\n"
 INSTEAD = "    if False:\n"
 LEVEL = "protocol"

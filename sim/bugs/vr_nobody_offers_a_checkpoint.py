@@ -1,5 +1,5 @@
 DESCRIPTION = "Who asks for a log that is gone is not answered (N-9)."
-MODULE = "fusee.vr.donating"
+MODULE = "fusee.vr.checkpoint.serve"
 FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
 INSTEAD = "    if asked.after is None and min(ops) <= state.checkpoints.own.op:\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Who speaks of an old epoch gets no answer (M-5)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "        if table.start.op and may_speak(state):\n"
 INSTEAD = "        if False:\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "One member alone moves the group to the next view (V-1)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = """\
     return _count(state, state.slot, now_ns)
 """

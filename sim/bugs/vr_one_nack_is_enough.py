@@ -1,5 +1,5 @@
 DESCRIPTION = "One member without a batch is enough to drop it (8.3 step 8)."
-MODULE = "fusee.vr.choice"
+MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
 """

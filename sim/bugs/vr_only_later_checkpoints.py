@@ -1,5 +1,5 @@
 DESCRIPTION = "A checkpoint that nobody gives any more is given up for a later one only (N-9)."
-MODULE = "fusee.vr.fetching"
+MODULE = "fusee.vr.checkpoint.fetch"
 FRAGMENT = "    return is_of_use and not"
 INSTEAD = "    return False and not"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Backups are not told what the run stores of a quorum hold (C-18)."
-MODULE = "fusee.vr.deciding"
+MODULE = "fusee.vr.commit"
 FRAGMENT = "        agreed=state.checkpoints.agreed,\n"
 INSTEAD = "\n"
 LEVEL = "protocol"

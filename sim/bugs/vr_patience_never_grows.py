@@ -1,5 +1,5 @@
 DESCRIPTION = "Members wait equally long for every view, however many have failed to begin (V-5)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = " << failed)"
 INSTEAD = ")"
 LEVEL = "protocol"

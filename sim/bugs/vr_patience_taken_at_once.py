@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary acts longer without its quorum before all others wait longer (N-13)."
-MODULE = "fusee.vr.patience"
+MODULE = "fusee.vr.timeouts"
 FRAGMENT = "    adopt(state, min(wanted_ns, LAG_SILENCE_NS_MAX))\n"
 INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"
 LEVEL = "protocol"

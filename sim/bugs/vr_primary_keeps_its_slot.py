@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary does not order the batch that replaces it (M-7)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "        and state.commit_op >= state.barrier_op\n"
 INSTEAD = """\
         and state.commit_op >= state.barrier_op

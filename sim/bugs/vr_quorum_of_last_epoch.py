@@ -1,5 +1,5 @@
 DESCRIPTION = "A larger group decides by the quorum of the smaller one (M-4)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.quorum = quorum_size(state.member_count)\n"
 INSTEAD = ""
 LEVEL = "protocol"

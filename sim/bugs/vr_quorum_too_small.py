@@ -1,5 +1,5 @@
 DESCRIPTION = "A batch is decided with one member too few (N-2)."
-MODULE = "fusee.vr.deciding"
+MODULE = "fusee.vr.commit"
 FRAGMENT = """\
     decided = quorum_op(state.durable.values(), state.quorum)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A heartbeat for a read puts off the primary's own, and all that it does then (H-1)."
-MODULE = "fusee.vr.deciding"
+MODULE = "fusee.vr.commit"
 FRAGMENT = "    message = Commit(\n"
 INSTEAD = "    state.beat_ns = now_ns\n    message = Commit(\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary stays on the short path while a read waits for a commit (N-16)."
-MODULE = "fusee.vr.steady"
+MODULE = "fusee.vr.steady_state"
 FRAGMENT = "        and not state.reads\n"
 INSTEAD = ""
 LEVEL = "protocol"

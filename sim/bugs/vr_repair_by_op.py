@@ -1,5 +1,5 @@
 DESCRIPTION = "A damaged batch is replaced by any body of its op (H-4)."
-MODULE = "fusee.vr.writing"
+MODULE = "fusee.vr.log_write"
 FRAGMENT = " and entry.hash == batch.hash and entry.place is Place.DAMAGED:"
 INSTEAD = " and entry.place is Place.DAMAGED:"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Nobody asks the replaced members for the end of their epoch (M-6)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.guests = before.without(state.table)\n"
 INSTEAD = ""
 LEVEL = "protocol"

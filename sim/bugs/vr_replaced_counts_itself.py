@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that was replaced goes on counting its own vote (M-7)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.slot = table.place_of(state.incarnation, state.slot)\n"
 INSTEAD = """\
     if not state.has_vote:

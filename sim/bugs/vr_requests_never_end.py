@@ -1,5 +1,5 @@
 DESCRIPTION = "A member that would once have left a view would still do so hours later (V-1)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = " and asked_ns >= now_ns - state.silence_ns\n"
 INSTEAD = "\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A store waits for ever for a batch that has rotted and is in no log any more (H-5)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = " or is_gone(state, known.fetch.checkpoint.op)\n"
 INSTEAD = "\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Who hears that it has said more than it knows of goes on all the same (L-5)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "            _judge(state, row)\n"
 INSTEAD = "            pass\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A StartView that comes again cuts what was acknowledged since (V-10)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:
         return

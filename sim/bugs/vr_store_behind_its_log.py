@@ -1,5 +1,5 @@
 DESCRIPTION = "A store takes the place of a ruined one though the log no longer follows it (C-17)."
-MODULE = "fusee.vr.jumping"
+MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = "known.fetch.checkpoint.op < known.floor_op:"
 INSTEAD = "False:"
 LEVEL = "protocol"

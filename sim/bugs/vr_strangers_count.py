@@ -1,5 +1,5 @@
 DESCRIPTION = "Acks of a process count that has not heard yet what is known of it (RM-2)."
-MODULE = "fusee.vr.remembering"
+MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "    state.strangers.add(slot)\n"
 INSTEAD = ""
 LEVEL = "protocol"

@@ -1,9 +1,9 @@
 DESCRIPTION = "A log that begins at a checkpoint leaves the old one's table of members (C-11)."
-MODULE = "fusee.vr.installing"
-FRAGMENT = "    ending.look(state)\n"
+MODULE = "fusee.vr.log_install"
+FRAGMENT = "    epoch_end.look(state)\n"
 INSTEAD = """\
     if job.checkpoint is None:
-        ending.look(state)
+        epoch_end.look(state)
 """
 LEVEL = "protocol"
 SCENARIO = "a_checkpoint_supersedes_a_table"

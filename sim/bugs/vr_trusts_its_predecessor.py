@@ -1,5 +1,5 @@
 DESCRIPTION = "A new primary takes the patience of the last one for known to all (N-13)."
-MODULE = "fusee.vr.installing"
+MODULE = "fusee.vr.log_install"
 FRAGMENT = "    state.barrier_op = state.head_op\n"
 INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A second wish for members takes the place of the first (M-11)."
-MODULE = "fusee.vr.learning"
+MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "        return state.wish.members == members and state.wish.format_level == level\n"
 INSTEAD = """\
         state.wish.members = members

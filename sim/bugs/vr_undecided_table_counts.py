@@ -1,5 +1,5 @@
 DESCRIPTION = "A table is in force as soon as it is in the log (M-9)."
-MODULE = "fusee.vr.epochs"
+MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    if ending is not None and state.commit_op >= ending.start.op:\n"
 INSTEAD = "    if ending is not None:\n"
 LEVEL = "protocol"

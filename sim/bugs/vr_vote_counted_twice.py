@@ -1,5 +1,5 @@
 DESCRIPTION = "A request to leave a view that comes twice counts twice (VOL-1)."
-MODULE = "fusee.vr.leaving"
+MODULE = "fusee.vr.exit_view"
 FRAGMENT = """\
     state.leaving[slot] = now_ns
 """

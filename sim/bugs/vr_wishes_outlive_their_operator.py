@@ -1,5 +1,5 @@
 DESCRIPTION = "The group goes on waiting for members that nobody waits for any more (M-12)."
-MODULE = "fusee.vr.learning"
+MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = (
     "    if state.wish is not None and state.wish.members == members and state.ending is None:\n"
 )

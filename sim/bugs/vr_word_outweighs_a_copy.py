@@ -1,5 +1,5 @@
 DESCRIPTION = "What an operator has given up is dropped though somebody has it (V-14)."
-MODULE = "fusee.vr.choice"
+MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
 """

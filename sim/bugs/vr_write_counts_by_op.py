@@ -1,5 +1,5 @@
 DESCRIPTION = "A write that ends late makes whatever batch has its op now durable (S-4, B-2)."
-MODULE = "fusee.vr.writing"
+MODULE = "fusee.vr.log_write"
 FRAGMENT = "log_gen == state.log_gen and entry is not None and entry.hash == batch.hash:"
 INSTEAD = "entry is not None:"
 LEVEL = "protocol"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Whoever waits for a run is told of its end, though another one continues it."
-MODULE = "fusee.embed.client"
+MODULE = "fusee.client.local"
 FRAGMENT = "            if found.closed_status is not _CONTINUED:"
 INSTEAD = "            if found.closed_status is not None:"
 LEVEL = "full"

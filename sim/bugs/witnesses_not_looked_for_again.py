@@ -1,5 +1,5 @@
 DESCRIPTION = "The second look at an end in doubt reads its place again, and looks for no witness."
-MODULE = "fusee.log.scan"
+MODULE = "fusee.log.recovery.standalone_scan"
 FRAGMENT = """\
             second = self._close(again)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "A write that failed is tried again, and the second answer is believed."
-MODULE = "fusee.io.file_log"
+MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
         self._submitter.submit(writer.file, offset, buffer, self._written)
 """

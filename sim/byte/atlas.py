@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number, spare_name
-from fusee.testing.checkers.recoverable import forecast
-from fusee.testing.device import InFlight
-from fusee.testing.seeds import stream
+from fusee.testing.checkers.recovery_oracle import forecast
+from fusee.testing.world.device import InFlight
+from fusee.testing.world.seeds import stream
 from sim.byte.foreign import foreign_segment
 from sim.byte.forge import forge
 
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.testing.checkers.written import FrameWritten, Written
-    from fusee.testing.disk import Disk
+    from fusee.testing.checkers.written_frames import FrameWritten, Written
+    from fusee.testing.world.disk import Disk
     from sim.byte.plan import Plan
 
 

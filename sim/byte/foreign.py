@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import cache
 
 from fusee.base.ids import OpNumber
-from fusee.io.file_log import FileLog
-from fusee.io.log_files import NewGroup
+from fusee.io.wal.files import NewGroup
+from fusee.io.wal.standalone import FileLog
 from fusee.log.batch import build_batch
 from fusee.log.segment import SegmentSizes, segment_name
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from sim.byte.submitter import HeldSubmitter
 
 OUR_GROUP = bytes(range(16))

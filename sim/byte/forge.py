@@ -14,8 +14,8 @@ from sim.byte.foreign import OUR_GROUP
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Stored
-    from fusee.testing.checkers.written import Written
-    from fusee.testing.disk import Disk
+    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.world.disk import Disk
 
 
 def forge(name: str, disk: Disk, written: Written, stored: Stored) -> tuple[str, int, bytes] | None:

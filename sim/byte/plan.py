@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import BLOCK_SIZE, KIB, MIB
 from fusee.log.segment import SegmentSizes
 from fusee.log.tags import BLOCK_CONTENT
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 
 if TYPE_CHECKING:
     from random import Random

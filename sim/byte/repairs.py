@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.log_files import load_superblock
+from fusee.io.wal.files import load_superblock
 from fusee.log import superblock as sb
-from fusee.testing.checkers.recoverable import copies_held
-from fusee.testing.device import PowerLost, SimDevice
+from fusee.testing.checkers.recovery_oracle import copies_held
+from fusee.testing.world.device import PowerLost, SimDevice
 from sim.byte.world import Broken
 
 if TYPE_CHECKING:

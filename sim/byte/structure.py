@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.log.superblock import Stored
-    from fusee.testing.checkers.written import Written
-    from fusee.testing.disk import Disk
+    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.world.disk import Disk
 
 STRUCTURES: Final = (
     *("segment-gone",) * 3,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.testing.device import InFlight, SimDevice
+    from fusee.testing.world.device import InFlight, SimDevice
 
     Done = Callable[[BaseException | None], None]
 

@@ -15,12 +15,12 @@ import msgspec
 from fusee.base.errors import AcknowledgedDataLost, EngineStopped, StorageFull
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BLOCK_SIZE, MIB, UNIT_SIZE
-from fusee.io.file_log import LogTrimmed
+from fusee.io.wal.standalone import LogTrimmed
 from fusee.log.batch import HEADER_SIZE, build_batch
 from fusee.log.frame import FrameKind
 from fusee.log.superblock import COPY_DISTANCE, BatchId, Checkpoint
-from fusee.testing.disk import FREE_BYTES
-from fusee.testing.seeds import stream
+from fusee.testing.world.disk import FREE_BYTES
+from fusee.testing.world.seeds import stream
 from sim.byte.atlas import rot
 from sim.byte.foreign import OUR_GROUP
 from sim.byte.world import Broken
@@ -28,10 +28,10 @@ from sim.byte.world import Broken
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.io.file_log import FileLog
+    from fusee.io.wal.standalone import FileLog
     from fusee.log.batch import Batch
     from fusee.log.segment_writer import Preparation
-    from fusee.testing.checkers.written import FrameWritten
+    from fusee.testing.checkers.written_frames import FrameWritten
     from sim.byte.plan import Plan
     from sim.byte.world import World
 

@@ -14,18 +14,18 @@ from zlib import crc32
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
-from fusee.io.file_log import FileLog, Recovered
-from fusee.io.log_files import NewGroup
+from fusee.io.wal.files import NewGroup
+from fusee.io.wal.standalone import FileLog, Recovered
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number
-from fusee.testing.checkers.recoverable import Forecast, copies_held, forecast
-from fusee.testing.checkers.reopened import check_opened, check_refused
-from fusee.testing.checkers.written import FrameWritten, Written
-from fusee.testing.device import PowerLost, SimDevice
-from fusee.testing.disk import Damage, Disk, Landing, land_part, units_of
-from fusee.testing.marks import Marks
-from fusee.testing.seeds import stream
-from fusee.testing.trace import Trace
+from fusee.testing.checkers.recovery_oracle import Forecast, copies_held, forecast
+from fusee.testing.checkers.reopen_result import check_opened, check_refused
+from fusee.testing.checkers.written_frames import FrameWritten, Written
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.device import PowerLost, SimDevice
+from fusee.testing.world.disk import Damage, Disk, Landing, land_part, units_of
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.trace import Trace
 from sim.byte.foreign import OUR_GROUP, OUR_INCARNATION
 from sim.byte.plan import Plan
 from sim.byte.refusals import refusal_mark

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.process import ProcessClock
-from fusee.testing.scheduler import START_US
+from fusee.testing.world.process import ProcessClock
+from fusee.testing.world.scheduler import START_US
 from fusee.vr.clocks import APART_US_MAX, ROUND_NS_MAX
 from sim.clocks import DRIFT_PPM_MAX
 

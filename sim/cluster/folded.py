@@ -9,10 +9,10 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from fusee.engine.fold import StoreState
-from fusee.store.export import checkpoint_at, read_chunks
-from fusee.store.opening import create_database, read_state
-from fusee.store.places import MemoryPlace
+from fusee.engine.projection.fold import StoreState
+from fusee.store.checkpoint.export import checkpoint_at, read_chunks
+from fusee.store.location import MemoryPlace
+from fusee.store.validation import create_database, read_state
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from fusee.embed.programs import Registry
+from fusee.sdk.registry import Registry
 from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.timers import early_timers
-from fusee.testing.seeds import stream
-from fusee.testing.world import EVENTS_MAX, Settings
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.world import EVENTS_MAX, Settings
 from sim.cluster.machine import Machine, founders
 from sim.cluster.operator import Operator
 from sim.cluster.service import GroupLedger, GroupService

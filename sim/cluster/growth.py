@@ -10,18 +10,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.io.log_files import NewGroup, format_directory, read_superblock
+from fusee.io.wal.files import NewGroup, format_directory, read_superblock
 from fusee.testing.checkers.facts import batch_of
-from fusee.testing.device import SimDevice
-from fusee.testing.scheduler import START_US
-from fusee.testing.world import Watcher
-from fusee.vr.table import FIRST_EPOCH
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.scheduler import START_US
+from fusee.testing.world.world import Watcher
+from fusee.vr.reconfig.members import FIRST_EPOCH
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.testing.process import Process
+    from fusee.testing.world.process import Process
     from sim.cluster.group import WholeGroup
     from sim.cluster.weather import Weather
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.loop.handles import Ready
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.testing.host_loop import HostLoop
+from fusee.testing.world.host_loop import HostLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.limits import UNIT_SIZE
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
-from fusee.log.member_scan import MemberBarred
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
+from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import Member
-from fusee.testing.device import SimDevice
-from fusee.testing.scheduler import START_US
-from fusee.testing.seeds import number, stream
-from fusee.vr.table import FIRST_EPOCH
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.scheduler import START_US
+from fusee.testing.world.seeds import number, stream
+from fusee.vr.reconfig.members import FIRST_EPOCH
 from sim.cluster.platters import Platters
 from sim.cluster.process import ReplicaProcess
 from sim.cluster.sockets import PORT, host_of
@@ -24,9 +24,9 @@ from sim.mortal import StoreWorld
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
-    from fusee.embed.programs import Registry
-    from fusee.testing.disk import Disk
-    from fusee.testing.process import Process
+    from fusee.sdk.registry import Registry
+    from fusee.testing.world.disk import Disk
+    from fusee.testing.world.process import Process
     from fusee.vr.state import Timing
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.io.peer_connection import PeerConnection
-from fusee.io.visits import Visit
+from fusee.io.net.admin_connection import Visit
+from fusee.io.net.peer_connection import PeerConnection
 from fusee.wire.frame import HEADER_SIZE
 from fusee.wire.hello import Purpose
 

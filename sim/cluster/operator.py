@@ -15,14 +15,14 @@ import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.admin.caller import NoAnswer, ask, ask_group
-from fusee.admin.founding_plan import CannotFound, carry_out, plan_founding
-from fusee.admin.joining import CannotJoin
-from fusee.cli.cluster_replace import take_in
-from fusee.cli.exits import CommandFailed
+from fusee.admin.plans.add_learners import CannotJoin
+from fusee.admin.plans.init import CannotFound, carry_out, plan_founding
+from fusee.admin.status.poll import NoAnswer, ask, ask_group
+from fusee.cli.cluster.learners import until_led
+from fusee.cli.cluster.replace import take_in
+from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.group_target import GroupTarget
-from fusee.cli.joining import until_led
-from fusee.vr.table import FIRST_EPOCH
+from fusee.vr.reconfig.members import FIRST_EPOCH
 from sim.cluster.loops import ThreadLoop
 from sim.protocol.disk import GROUP
 

@@ -10,21 +10,21 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from fusee.io.log_files import read_superblock
+from fusee.io.wal.files import read_superblock
 from fusee.log import superblock as sb
 from fusee.log.frame import FrameKind, decode_envelope, frame_bytes
 from fusee.log.segment import DATA_START, segment_number
 from fusee.log.superblock import BatchId
 from fusee.testing.checkers.facts import batch_of
-from fusee.testing.device import SimDevice
+from fusee.testing.world.device import SimDevice
 
 if TYPE_CHECKING:
-    from fusee.testing.device import InFlight
-    from fusee.testing.disk import Disk, File
+    from fusee.testing.world.device import InFlight
+    from fusee.testing.world.disk import Disk, File
 
 
 class Platters:
-    """Implements `fusee.testing.device.Watcher`, and a disk for `sim.protocol.checkers`.
+    """Implements `fusee.testing.world.device.Watcher`, and a disk for `sim.protocol.checkers`.
 
     It says what was so at the last `look`.
     """

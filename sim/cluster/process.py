@@ -11,10 +11,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from fusee.embed.assembly import Opening
-from fusee.embed.cluster import Cluster
-from fusee.embed.member import Member  # The first engine would load it too late for a bug in it.
-from fusee.embed.membership import (
+from fusee.engine.commit_log import Leading
+from fusee.node.node_thread import NodeThread
+from fusee.node.replica_log_driver import MemberLog
+from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.runtime.backends.replicated import (
     MemberAssembly,
     Space,
     await_group,
@@ -22,12 +23,13 @@ from fusee.embed.membership import (
     open_node,
     take_seat,
 )
-from fusee.embed.replica_store import ReplicaStore
-from fusee.engine.commitlog import Leading
-from fusee.node.member_log import MemberLog
-from fusee.node.node_thread import NodeThread
-from fusee.testing.threads import SimThreads
-from fusee.vr.fetching import in_hand
+from fusee.runtime.backends.roles import (
+    Member,  # The first engine would load it too late for a bug in it.
+)
+from fusee.runtime.backends.standalone import Opening
+from fusee.runtime.cluster import Cluster
+from fusee.testing.world.threads import SimThreads
+from fusee.vr.checkpoint.fetch import in_hand
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
@@ -39,13 +41,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.embed.assembly import Wake
-    from fusee.engine.commitlog import Following
-    from fusee.io.surroundings import Surroundings
+    from fusee.engine.commit_log import Following
+    from fusee.io.host.environment import Surroundings
     from fusee.log.superblock import Checkpoint
-    from fusee.node.news import News
-    from fusee.node.store_line import Shelf
+    from fusee.node.channel import News
+    from fusee.node.checkpoint_worker import Shelf
     from fusee.node.transport import Transport
+    from fusee.runtime.backends.standalone import Wake
     from fusee.vr.messages import AnyMessage
     from sim.cluster.machine import Machine
     from sim.cluster.suspension import Suspension
@@ -192,7 +194,8 @@ class ReplicaProcess(StoreProcess):
         return self.is_open and self.member.roles.leads
 
     async def _assemble(self, clock: Clock, wake: Wake) -> MemberAssembly:  # type: ignore[override]
-        """Do as `fusee.embed.membership.assemble_member` on the world's disk and network."""
+        """Do as `fusee.runtime.backends.replicated.assemble_member` on the world's disk and
+        network."""
         world, surroundings = self.world, self.engine._surroundings
         replicas = {member.name: member.address for member in world.members}
         cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)

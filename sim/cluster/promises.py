@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from fusee.log.batch import BatchKind, decode_batch
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import Prepare, PrepareOk
-from fusee.vr.table import FIRST_EPOCH, table_after
+from fusee.vr.reconfig.members import FIRST_EPOCH, table_after
 from sim.cluster.outsiders import out_of_turn
 from sim.protocol.broken import Broken
 from sim.protocol.checkers import Checkers

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.testing.scheduler import Event, Scheduler
+    from fusee.testing.world.scheduler import Event, Scheduler
     from sim.cluster.loops import ThreadLoop
     from sim.cluster.noise import Noise
 

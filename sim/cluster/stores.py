@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.store_disk import ChunkMemory
+from fusee.testing.world.store_disk import ChunkMemory
 from sim.mortal import WatchedStores
 from sim.store_points import PassesPoints
 
 if TYPE_CHECKING:
-    from fusee.testing.store_disk import ChooseImage
+    from fusee.testing.world.store_disk import ChooseImage
     from sim.cluster.machine import Machine
 
 STORE_POINTS: Final = {

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from fusee.node.news import News
+    from fusee.node.channel import News
     from sim.cluster.process import ReplicaProcess
 
 SUSPENSION_MARKS: Final = ("suspend:before-step", "suspend:deposed")

@@ -1,7 +1,8 @@
 """The time of a process whose machine may be suspended.
 
 Its loops, threads and writes go by CLOCK_MONOTONIC, which stands still meanwhile. The wall clock
-goes on, and so does CLOCK_BOOTTIME, which is the product's monotonic time (`fusee/io/clock.py`).
+goes on, and so does CLOCK_BOOTTIME, which is the product's monotonic time
+(`fusee/io/host/clock.py`).
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.testing.scheduler import Event, Scheduler
+    from fusee.testing.world.scheduler import Event, Scheduler
 
 
 class Uptime:
-    """Implements `fusee.testing.scheduler.Timetable`."""
+    """Implements `fusee.testing.world.scheduler.Timetable`."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.wakes_us = 0

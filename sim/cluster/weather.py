@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.record.kinds import RETENTION_S
-from fusee.testing.world import Settings
+from fusee.testing.world.world import Settings
 from fusee.vr.state import MS, Timing
 from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.growth import GROWTH

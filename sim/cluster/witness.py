@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import DirectoryRefused
-from fusee.engine.commitlog import Following
+from fusee.engine.commit_log import Following
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
-from fusee.testing.checkers.deposed import not_as_rebuilt
-from fusee.testing.checkers.leftover import leftover_timers
-from fusee.testing.checkers.rebuilt import compare, table_of
-from fusee.testing.checkers.waiting import forgotten
-from fusee.testing.world import Watcher
-from fusee.vr.table import is_replaced
+from fusee.testing.checkers.follower_state import not_as_rebuilt
+from fusee.testing.checkers.rebuilt_state import compare, table_of
+from fusee.testing.checkers.stale_timers import leftover_timers
+from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.world.world import Watcher
+from fusee.vr.reconfig.members import is_replaced
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.folded import Folded
 from sim.cluster.outsiders import reason_to_refuse
@@ -23,12 +23,12 @@ from sim.cluster.retention import overstayed
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.engine.commitlog import Role
+    from fusee.engine.commit_log import Role
     from fusee.log.batch import Batch
     from fusee.log.superblock import Checkpoint, Member
-    from fusee.node.news import News
-    from fusee.testing.checkers.compared import Compared
-    from fusee.testing.process import Process
+    from fusee.node.channel import News
+    from fusee.testing.checkers.comparison import Compared
+    from fusee.testing.world.process import Process
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
     from sim.cluster.service import GroupLedger

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.store.places import FilePlace, file_of
+from fusee.store.location import FilePlace, file_of
 from fusee.store.stores import StoreFiles
 from sim.files import vfs
 

@@ -11,10 +11,10 @@ import sqlite3
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
-from fusee.store.places import Connection, file_of
-from fusee.testing.device import PowerLost
-from fusee.testing.disk import FREE_BYTES
-from fusee.testing.seeds import stream
+from fusee.store.location import Connection, file_of
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.disk import FREE_BYTES
+from fusee.testing.world.seeds import stream
 from sim.files import vfs
 from sim.files.cached import LOSSES
 from sim.files.places import VfsPlace, VfsStores

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
-from fusee.store.export import checkpoint_at, read_chunks
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace, MemoryPlace, file_of
-from fusee.store.shelf import Shelf
-from fusee.testing.seeds import stream
+from fusee.store.checkpoint.export import checkpoint_at, read_chunks
+from fusee.store.checkpoint.transfer import Shelf
+from fusee.store.location import FilePlace, MemoryPlace, file_of
+from fusee.store.validation import open_database
+from fusee.testing.world.seeds import stream
 from sim.files.places import VfsStores
 from sim.files.volume import Volume
 from sim.store.run_log import GROUP_ID
@@ -25,7 +25,7 @@ from sim.store.world import Broken, KeptStore, quietly
 
 if TYPE_CHECKING:
     from fusee.base.ids import OpNumber
-    from fusee.engine.fold import StoreState
+    from fusee.engine.projection.fold import StoreState
     from fusee.log.superblock import Checkpoint
     from sim.files.cached import Loss
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from fusee.log.frame import decode_envelope
 from fusee.log.segment import DATA_START, segment_number
 from fusee.log.tags import UNIT_CONTENT
-from fusee.testing.checkers.written import Written
+from fusee.testing.checkers.written_frames import Written
 
 if TYPE_CHECKING:
-    from fusee.testing.device import InFlight
+    from fusee.testing.world.device import InFlight
 
 
 class Handed(Written):

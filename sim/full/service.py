@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replayed import given_anew
-from fusee.testing.device import PowerLost
+from fusee.testing.checkers.replay_inputs import given_anew
+from fusee.testing.world.device import PowerLost
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.testing.checkers.ledger import Ledger
-    from fusee.testing.process import Process
-    from fusee.testing.world import World
+    from fusee.testing.world.process import Process
+    from fusee.testing.world.world import World
 
 
 class LoggingService:

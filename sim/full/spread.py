@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from fusee.testing.plan import RandomPlan
+from fusee.testing.world.fault_plan import RandomPlan
 
 AT_ONCE: Final = 0.25
 """How many lives are in danger from their first moment: these die in the middle of a recovery."""

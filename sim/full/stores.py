@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_STUCK_S
-from fusee.io.log_files import read_superblock
-from fusee.testing.device import SimDevice
-from fusee.testing.plan import Peace
+from fusee.io.wal.files import read_superblock
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.fault_plan import Peace
 
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.testing.store_disk import StoreDisks
+    from fusee.testing.world.store_disk import StoreDisks
     from sim.mortal import StoreProcess, StoreWorld
 
 STUCK_US: Final = round((STORE_BEHIND_S_MAX + STORE_STUCK_S + 2) * 1e6)

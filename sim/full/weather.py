@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
-from fusee.testing.world import Settings
+from fusee.testing.world.world import Settings
 from sim.clocks import OFF_US, draw_drift_ppm
 
 if TYPE_CHECKING:

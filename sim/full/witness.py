@@ -8,30 +8,30 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.log.segment import segment_number
-from fusee.testing.checkers.closed import unrecorded
 from fusee.testing.checkers.facts import Facts, batch_of, facts_of
-from fusee.testing.checkers.leftover import leftover_timers
 from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.rebuilt import compare, compare_runs, table_of
-from fusee.testing.checkers.recoverable import forecast
-from fusee.testing.checkers.reopened import check_refused
-from fusee.testing.checkers.unread import misread_signals
+from fusee.testing.checkers.orderly_close import unrecorded
+from fusee.testing.checkers.rebuilt_state import compare, compare_runs, table_of
+from fusee.testing.checkers.recovery_oracle import forecast
+from fusee.testing.checkers.reopen_result import check_refused
+from fusee.testing.checkers.stale_timers import leftover_timers
+from fusee.testing.checkers.unread_signals import misread_signals
 from fusee.testing.checkers.views import Views
-from fusee.testing.checkers.waiting import forgotten
-from fusee.testing.device import SimDevice
-from fusee.testing.plan import RandomPlan
-from fusee.testing.world import Watcher, World
+from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.fault_plan import RandomPlan
+from fusee.testing.world.world import Watcher, World
 from sim.clocks import set_clock
 from sim.full.handed import Handed
 
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.engine.table import RunTable
+    from fusee.engine.run_table import RunTable
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.compared import Compared
+    from fusee.testing.checkers.comparison import Compared
     from fusee.testing.checkers.ledger import Ledger
-    from fusee.testing.process import Process
+    from fusee.testing.world.process import Process
     from sim.full.service import LoggingService
     from sim.full.stores import StoreTrouble
     from sim.full.weather import Weather

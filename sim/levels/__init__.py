@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
 
 OPTION_NAMES = ("without", "events_max", "clients_max", "workload")
 """What a command line can ask of a level, and a failing seed can be shrunk by."""

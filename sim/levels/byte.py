@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.errors import EngineStopped, StorageFull
-from fusee.testing.checkers.recoverable import forecast
-from fusee.testing.device import PowerLost
-from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
-from fusee.testing.seeds import stream
+from fusee.testing.checkers.recovery_oracle import forecast
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.seeds import stream
 from sim.byte.atlas import Atlas
 from sim.byte.comeback import bring_back
 from sim.byte.marks import MARKS
@@ -29,8 +29,8 @@ from sim.judging import judge
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.written import Written
-    from fusee.testing.disk import Disk
+    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.world.disk import Disk
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "Run", "run_seed"]
 

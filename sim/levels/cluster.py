@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import NoQuorum, OutcomeUnknown, Overloaded
-from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
-from fusee.testing.plan import POINTS, RandomPlan
-from fusee.testing.scheduler import START_US
-from fusee.testing.seeds import stream
+from fusee.testing.world.fault_plan import POINTS, RandomPlan
+from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.scheduler import START_US
+from fusee.testing.world.seeds import stream
 from sim.cluster.group import WholeGroup
 from sim.cluster.growth import GROWTH_MARKS, draw_growth
 from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
@@ -40,8 +40,8 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
-    from fusee.embed.programs import Registry
-    from fusee.testing.process import Answer, Process
+    from fusee.sdk.registry import Registry
+    from fusee.testing.world.process import Answer, Process
     from sim.cluster.machine import Machine
     from sim.cluster.service import GroupLedger
 

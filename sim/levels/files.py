@@ -14,7 +14,7 @@ import sqlite3
 from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.outcome import SeedOutcome
+from fusee.testing.world.outcome import SeedOutcome
 from sim.files.cached import LOSSES
 from sim.files.volume import OPERATIONS
 from sim.files.world import FileWorld

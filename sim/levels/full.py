@@ -12,13 +12,13 @@ import traceback
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.embed.programs import Registry
+from fusee.sdk.registry import Registry
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.timers import early_timers
-from fusee.testing.outcome import SeedOutcome, Stuck, Verdict
-from fusee.testing.plan import POINTS, Peace, RandomPlan
-from fusee.testing.seeds import stream
+from fusee.testing.world.fault_plan import POINTS, Peace, RandomPlan
+from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.seeds import stream
 from sim.files.stores import file_chances
 from sim.full.happened import HAPPENINGS, happened
 from sim.full.service import LoggingService

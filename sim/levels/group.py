@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from sim.levels import protocol
 from sim.levels.protocol import Options, outcome_of
 from sim.log_damage import LOG_DAMAGE_MARKS
@@ -22,7 +22,7 @@ from sim.protocol.repairable_disk import RepairableDisk
 from sim.protocol.world import FAULTS_END_NS, PEACE_NS, World
 
 if TYPE_CHECKING:
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.protocol.plan import Plan
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]

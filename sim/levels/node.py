@@ -17,7 +17,7 @@ from sim.protocol.world import World
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.testing.outcome import SeedOutcome
+    from fusee.testing.world.outcome import SeedOutcome
     from sim.protocol.plan import Plan
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "run_seed"]

@@ -11,9 +11,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.outcome import SeedOutcome, Verdict
-from fusee.testing.seeds import stream
-from fusee.vr.choice import Diverged
+from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.seeds import stream
+from fusee.vr.log_selection import Diverged
 from sim.judging import judge
 from sim.protocol.broken import Broken
 from sim.protocol.plan import FAMILIES as FAULTS

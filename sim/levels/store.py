@@ -12,9 +12,9 @@ import sqlite3
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
-from fusee.testing.device import PowerLost
-from fusee.testing.outcome import SeedOutcome
-from fusee.testing.seeds import stream
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.outcome import SeedOutcome
+from fusee.testing.world.seeds import stream
 from sim.store.changes import RUN_MARKS, change
 from sim.store.seed import Options, StoreSeed
 from sim.store.world import Countdown, StoreWorld

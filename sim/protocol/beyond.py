@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from sim.protocol.oracle import stop_op
 
 if TYPE_CHECKING:

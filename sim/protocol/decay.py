@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from sim.protocol.disk import Condition
 
 if TYPE_CHECKING:

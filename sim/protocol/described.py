@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from sim.protocol.disk import Condition
 
 if TYPE_CHECKING:
-    from fusee.io.member import OpenedMember
+    from fusee.io.wal.replica_open import OpenedMember
     from fusee.log.superblock import BatchId, Checkpoint, Unknown
     from sim.protocol.disk import MemberDisk
 

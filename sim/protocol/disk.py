@@ -17,11 +17,11 @@ from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.log.batch import DATA, Batch
 from fusee.log.superblock import BatchId, Checkpoint, Remembered, Unknown
 from fusee.vr.catch_up import fitting
-from fusee.vr.checkpoints import Checkpoints
+from fusee.vr.checkpoint.quorum_checkpoints import Checkpoints
 from fusee.vr.messages import NOTHING, Place
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Save, Stage, Write
+from fusee.vr.reconfig.members import Table
 from fusee.vr.state import Limits, ReplicaState, ReplicaStatus, Timing
-from fusee.vr.table import Table
 from fusee.vr.tail import Entry, LogTail, entry_of
 from sim.protocol.numbers import member_table
 from sim.protocol.store import MemberStore

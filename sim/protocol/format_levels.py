@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.vr.table import table_after
+from fusee.vr.reconfig.members import table_after
 from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 
 if TYPE_CHECKING:
     from collections.abc import Callable

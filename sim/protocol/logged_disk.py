@@ -12,14 +12,14 @@ from copy import copy, deepcopy
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE, KIB, UNIT_SIZE
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory, read_superblock
-from fusee.io.member import open_member
-from fusee.log.length import GO_AT_ONCE_MAX
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory, read_superblock
+from fusee.io.wal.replica_open import open_member
+from fusee.log.retained_length import GO_AT_ONCE_MAX
 from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name, segment_number
 from fusee.log.superblock import BatchId
-from fusee.testing.device import PowerLost, SimDevice
-from fusee.testing.disk import Disk
+from fusee.testing.world.device import PowerLost, SimDevice
+from fusee.testing.world.disk import Disk
 from fusee.vr.ready import Rewrite, Write
 from sim.protocol.broken import Broken
 from sim.protocol.described import held_by, said_by
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.io.member import OpenedMember
+    from fusee.io.wal.replica_open import OpenedMember
     from fusee.log.batch import Batch
     from fusee.vr.ready import Duty, ReadLog
     from fusee.vr.state import Limits, ReplicaState

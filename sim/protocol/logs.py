@@ -17,7 +17,7 @@ from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
-    from fusee.vr.table import Table
+    from fusee.vr.reconfig.members import Table
     from sim.protocol.disk import MemberDisk
     from sim.protocol.member import Member
 

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.batch import BatchKind
-from fusee.node.scrubbing import Scrubbing
+from fusee.node.log_scrubber import Scrubbing
+from fusee.vr.checkpoint.store_duties import Made, Ruined
 from fusee.vr.messages import PrepareOk
 from fusee.vr.ready import Install, Keep, Ready
 from fusee.vr.replica import Replica
 from fusee.vr.state import ReplicaState
-from fusee.vr.store_duties import Made, Ruined
 from sim.protocol.bounds import check_queues
 from sim.protocol.disk import TIMING, MemberDisk
 from sim.protocol.short_path import check_replica
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 
     from fusee.log.batch import Batch
     from fusee.log.superblock import Member as Row
-    from fusee.vr.choice import Undecided
+    from fusee.vr.checkpoint.store_duties import StoreDuty
+    from fusee.vr.log_selection import Undecided
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty, ReadLog
-    from fusee.vr.store_duties import StoreDuty
     from sim.protocol.checkers import Checkers
     from sim.protocol.plan import Plan
 

@@ -12,9 +12,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
-from fusee.engine.commitlog import Following, Leading, Stopped
+from fusee.engine.commit_log import Following, Leading, Stopped
 from fusee.log.batch import DATA, decode_batch, sections
-from fusee.node.seat import Seat
+from fusee.node.replicated_commit_log import Seat
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
@@ -25,14 +25,14 @@ from sim.protocol.short_path import CheckedNode
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from fusee.engine.commitlog import Role
+    from fusee.engine.commit_log import Role
     from fusee.log.batch import Batch
     from fusee.log.superblock import BatchId
     from fusee.log.superblock import Member as Row
-    from fusee.node.news import News
+    from fusee.node.channel import News
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty, ReadLog
-    from fusee.vr.table import Table
+    from fusee.vr.reconfig.members import Table
     from sim.protocol.disk import MemberDisk
 
     OnDone = Callable[[BaseException | None], None]

@@ -12,12 +12,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from sim.protocol.disk import MemberDisk
 from sim.protocol.numbers import row_of
 
 if TYPE_CHECKING:
-    from fusee.vr.table import Table
+    from fusee.vr.reconfig.members import Table
     from sim.protocol.member import Member
     from sim.protocol.world import World
 

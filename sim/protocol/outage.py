@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
-    from fusee.testing.disk import Disk
+    from fusee.testing.world.disk import Disk
     from fusee.vr.tail import LogTail
     from sim.protocol.repairable_disk import RepairableDisk
     from sim.protocol.world import World

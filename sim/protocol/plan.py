@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from fusee.vr.state import Limits
 
 if TYPE_CHECKING:

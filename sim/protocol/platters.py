@@ -9,16 +9,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.limits import UNIT_SIZE
-from fusee.io.log_files import read_copies
+from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
-from fusee.testing.device import SimDevice
-from fusee.testing.seeds import stream
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.seeds import stream
 from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.testing.disk import Disk
+    from fusee.testing.world.disk import Disk
     from sim.protocol.logged_disk import LoggedDisk
     from sim.protocol.world import World
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from fusee.io.log_files import read_superblock
+from fusee.io.wal.files import read_superblock
 from fusee.log.segment import segment_name
 from fusee.log.superblock import BatchId
-from fusee.testing.device import PowerLost, SimDevice
+from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.vr.ready import Install, Stage, Write
 from sim.protocol.broken import Broken
 from sim.protocol.disk import TIMING, Condition, Frame, MemberDisk
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.log.batch import Batch
-    from fusee.testing.disk import Disk
+    from fusee.testing.world.disk import Disk
     from fusee.vr.ready import Duty
     from fusee.vr.state import Limits, ReplicaState
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.node.decided import DecidedBatches
+from fusee.node.batch_cache import DecidedBatches
 from fusee.node.group_node import GroupNode
 from fusee.vr.ready import Ready
 from fusee.vr.state import ReplicaStatus

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
 from fusee.log.superblock import Checkpoint
-from fusee.vr.store_duties import (
+from fusee.vr.checkpoint.store_duties import (
     Build,
     Built,
     ChunkRead,
@@ -30,7 +30,7 @@ from fusee.vr.store_duties import (
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
-    from fusee.vr.store_duties import StoreDuty, StoreOutcome
+    from fusee.vr.checkpoint.store_duties import StoreDuty, StoreOutcome
 
 KEPT: Final = 2
 """So many checkpoints can be given to others: the newest ones."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
-from fusee.testing.seeds import stream
+from fusee.testing.world.seeds import stream
 from fusee.vr.announcements import readable_level
 from sim.protocol.numbers import number_of
 

@@ -6,10 +6,10 @@ from collections import Counter
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.testing.marks import Marks
-from fusee.testing.outcome import Stuck
-from fusee.testing.seeds import stream
-from fusee.testing.trace import Trace
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.trace import Trace
 from fusee.vr.messages import (
     DoViewChange,
     ExitView,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from fusee.vr.asking import BATCHES_PER_MESSAGE_MAX
-from fusee.vr.store_duties import Made
+from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX
+from fusee.vr.checkpoint.store_duties import Made
 from sim.scenarios.repair_play import RepairPlay
 
 

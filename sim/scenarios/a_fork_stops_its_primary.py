@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.log.superblock import BatchId
-from fusee.vr.choice import Diverged
+from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.group_play import GroupPlay

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from fusee.testing.world import Settings
-from fusee.vr.table import GUESTS_FROM
+from fusee.testing.world.world import Settings
+from fusee.vr.reconfig.members import GUESTS_FROM
 from sim.scenarios.cluster_play import ClusterPlay
 
 CONNECTIONS_MAX = 5

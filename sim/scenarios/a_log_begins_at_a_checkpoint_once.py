@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from fusee.vr.checkpoint.store_duties import Build
 from fusee.vr.ready import Install, Save
-from fusee.vr.store_duties import Build
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 

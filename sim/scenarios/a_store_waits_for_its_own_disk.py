@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.world import Settings
+from fusee.testing.world.world import Settings
 from sim.scenarios.a_replica_behind_all_logs_takes_a_store import TINY
 from sim.scenarios.cluster_play import ClusterPlay
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context, Signal
-from fusee.engine.firing import fire_timers
+from fusee.engine.due_timers import fire_timers
 from fusee.engine.turns import run_turns
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.vr.choice import Undecided
+from fusee.vr.log_selection import Undecided
 from sim.scenarios.group_play import GroupPlay
 
 

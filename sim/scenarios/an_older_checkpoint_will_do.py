@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import Chunk
-from fusee.vr.store_duties import Made
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.vr.store_duties import Made
+from fusee.vr.checkpoint.store_duties import Made
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 

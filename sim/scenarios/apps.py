@@ -18,8 +18,8 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replayed import given_anew
-from fusee.testing.device import PowerLost
+from fusee.testing.checkers.replay_inputs import given_anew
+from fusee.testing.world.device import PowerLost
 
 if TYPE_CHECKING:
     from fusee import Query, Signal

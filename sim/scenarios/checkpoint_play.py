@@ -8,7 +8,7 @@ Members keep nothing in memory that is decided: who is late asks the disks.
 
 from __future__ import annotations
 
-from fusee.vr.store_duties import Made
+from fusee.vr.checkpoint.store_duties import Made
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.group_play import GroupPlay
 

@@ -15,8 +15,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.testing.outcome import Stuck
-from fusee.testing.world import Settings
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.world import Settings
 from sim.cluster.group import WholeGroup
 from sim.scenarios import ScenarioFailed
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from fusee.log.scan import LogScan
-from fusee.testing.device import SimDevice
+from fusee.log.recovery.standalone_scan import LogScan
+from fusee.testing.world.device import SimDevice
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.log_play import LogPlay
 

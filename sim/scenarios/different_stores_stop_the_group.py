@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.vr.choice import Diverged
+from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.checkpoint_play import CheckpointPlay

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from fusee.io.member import MemberBarred, open_member
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.io.wal.replica_open import MemberBarred, open_member
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from sim.protocol.logged_disk import InlineSubmitter
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.member_play import MemberPlay

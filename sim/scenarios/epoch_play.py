@@ -20,7 +20,7 @@ from sim.scenarios.group_play import STEP_NS, STEPS_MAX, GroupPlay
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member as Row
-    from fusee.vr.table import Table
+    from fusee.vr.reconfig.members import Table
 
 
 class EpochPlay(GroupPlay):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from fusee.testing.marks import Marks
-from fusee.testing.seeds import stream
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.seeds import stream
 from sim.files.cached import EVERYTHING, NOTHING, Loss
 from sim.files.world import FileWorld
 from sim.scenarios import ScenarioFailed

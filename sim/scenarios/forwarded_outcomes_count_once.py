@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from fusee.engine import messages
+from fusee.engine.commands import messages
 from fusee.engine.outcome_transfer import accept, pending_attempts
 from fusee.wire.calls import StepOutcome
 from sim.scenarios.finished_work_counts import Jobs

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from random import Random
 
-from fusee.io.founding import found_group
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.io.wal.bootstrap import found_group
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.numbers import member_table
 from sim.scenarios.groups_are_founded_on_a_log import write_alone

@@ -9,7 +9,7 @@ import fusee
 from fusee import Context
 
 if TYPE_CHECKING:
-    from fusee.wire.operators import CutOff
+    from fusee.wire.admin_messages import CutOff
     from sim.scenarios.apps import Client, Service
     from sim.scenarios.role_group import Seat
 

@@ -19,7 +19,7 @@ from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from fusee.testing.trace import Trace
+from fusee.testing.world.trace import Trace
 from fusee.vr.messages import Message
 from sim.protocol.checkers import Checkers
 from sim.protocol.logged_disk import LoggedDisk
@@ -31,9 +31,9 @@ from sim.scenarios import ScenarioFailed
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.vr.checkpoint.store_duties import StoreDuty, StoreOutcome
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty
-    from fusee.vr.store_duties import StoreDuty, StoreOutcome
     from sim.protocol.disk import MemberDisk
 
 M = TypeVar("M", bound=Message)

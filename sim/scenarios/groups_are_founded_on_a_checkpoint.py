@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, Unknown
-from fusee.vr.store_duties import Made
+from fusee.vr.checkpoint.store_duties import Made
 from sim.protocol.disk import GROUP, Frame, MemberDisk
 from sim.protocol.store import checkpoint_at
 from sim.scenarios.group_play import GroupPlay

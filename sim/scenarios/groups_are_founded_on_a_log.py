@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from random import Random
 
-from fusee.io.file_log import FileLog
-from fusee.io.founding import Founded, found_group, new_member
-from fusee.io.log_files import NewGroup, format_directory
+from fusee.io.wal.bootstrap import Founded, found_group, new_member
+from fusee.io.wal.files import NewGroup, format_directory
+from fusee.io.wal.standalone import FileLog
 from fusee.log.batch import build_batch
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from sim.protocol.disk import GROUP
 from sim.protocol.logged_disk import SIZES, InlineSubmitter, LoggedDisk
 from sim.protocol.numbers import member_table

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import KIB, UNIT_SIZE
 from fusee.log.batch import BatchKind
 from fusee.log.segment import SegmentSizes, segment_name
-from fusee.testing.world import Settings
+from fusee.testing.world.world import Settings
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.cluster_play import STEP_S, STEPS_MAX, ClusterPlay
 
 if TYPE_CHECKING:
-    from fusee.io.group_log import GroupLog
+    from fusee.io.wal.replica import GroupLog
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
 

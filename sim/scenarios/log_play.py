@@ -20,24 +20,24 @@ import msgspec
 
 from fusee.base.errors import EngineError
 from fusee.base.limits import KIB, UNIT_SIZE
-from fusee.io.file_log import FileLog
-from fusee.io.log_files import NewGroup
+from fusee.io.wal.files import NewGroup
+from fusee.io.wal.standalone import FileLog
 from fusee.log import superblock as sb
 from fusee.log.batch import build_batch
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import BatchId, Checkpoint
-from fusee.testing.checkers.recoverable import forecast
-from fusee.testing.checkers.reopened import check_opened, check_refused
-from fusee.testing.checkers.written import Written
-from fusee.testing.device import PowerLost
-from fusee.testing.disk import Disk
+from fusee.testing.checkers.recovery_oracle import forecast
+from fusee.testing.checkers.reopen_result import check_opened, check_refused
+from fusee.testing.checkers.written_frames import Written
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.disk import Disk
 from sim.misread import MisreadDevice
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.io.file_log import Recovered
+    from fusee.io.wal.standalone import Recovered
     from fusee.log.batch import Batch
 
     Done = Callable[[BaseException | None], None]

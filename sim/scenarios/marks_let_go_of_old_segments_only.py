@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes
-from fusee.testing.world import Settings
+from fusee.testing.world.world import Settings
 from sim.scenarios.hurt_play import HurtPlay, log_of
 
 LARGE = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=4096 * KIB)

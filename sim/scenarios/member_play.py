@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, Checkpoint
+from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import NOTHING
 from fusee.vr.ready import Install, Keep, Rewrite, Save, Stage, Write
-from fusee.vr.store_duties import Made
 from sim.protocol.disk import GROUP
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.store import checkpoint_at

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from fusee.vr.checkpoint.store_duties import Collect
 from fusee.vr.ready import Keep
-from fusee.vr.store_duties import Collect
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 

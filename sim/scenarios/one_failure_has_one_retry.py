@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context
-from fusee.engine.firing import fire_timers
-from fusee.engine.steps import step_failed
+from fusee.engine.due_timers import fire_timers
+from fusee.engine.ops.step import step_failed
 from fusee.engine.turns import run_turns
-from fusee.record.failure import encode_failure
+from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed
 
 if TYPE_CHECKING:

@@ -17,18 +17,18 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import MEMORY_BYTES
-from fusee.embed.programs import Registry
-from fusee.engine.run import Run
+from fusee.engine.run_state import Run
 from fusee.log.segment import SegmentSizes
+from fusee.sdk.registry import Registry
 from fusee.testing.checkers.facts import Facts, batch_of, facts_of
 from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.leftover import leftover_timers
-from fusee.testing.checkers.unread import misread_signals
+from fusee.testing.checkers.stale_timers import leftover_timers
+from fusee.testing.checkers.unread_signals import misread_signals
 from fusee.testing.checkers.views import Views
-from fusee.testing.checkers.waiting import forgotten
-from fusee.testing.device import SimDevice
-from fusee.testing.outcome import Stuck
-from fusee.testing.world import SMALL, Settings, Watcher, World
+from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.world import SMALL, Settings, Watcher, World
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.apps import Client, Service
 from sim.scenarios.script import Moment
@@ -39,8 +39,8 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.disk import Disk
-    from fusee.testing.process import Process
+    from fusee.testing.world.disk import Disk
+    from fusee.testing.world.process import Process
 
 TINY = SegmentSizes(first_bytes=32 * 1024, next_bytes=32 * 1024)
 LARGE = SegmentSizes(first_bytes=8 << 20, next_bytes=8 << 20)

@@ -18,7 +18,7 @@ from sim.protocol.repairable_disk import RepairableDisk
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 if TYPE_CHECKING:
-    from fusee.testing.disk import Disk
+    from fusee.testing.world.disk import Disk
 
 
 class RepairPlay(CheckpointPlay):

@@ -5,9 +5,9 @@ from __future__ import annotations
 from random import Random
 
 from fusee.base.limits import BLOCK_SIZE
-from fusee.io.log_files import load_superblock
+from fusee.io.wal.files import load_superblock
 from fusee.log import superblock as sb
-from fusee.testing.device import PowerLost, SimDevice
+from fusee.testing.world.device import PowerLost, SimDevice
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.log_play import LogPlay
 

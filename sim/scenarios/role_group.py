@@ -21,22 +21,22 @@ from fusee.base.checksum import NO_HASH
 from fusee.base.clock import FOREVER_NS
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import OpNumber, Reign, Ticket, View
-from fusee.embed.assembly import SEAL_SLOW_S, Assembly, Membership
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.embed.stored import Stored
-from fusee.engine.commitlog import (
+from fusee.engine.commit_log import (
     Following,
     Leading,
     Pressure,
     Stopped,
 )
-from fusee.engine.dues import Dues
+from fusee.engine.residency.timer_index import Dues
 from fusee.log.batch import build_batch
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Membership
 from fusee.runtime.config import EngineConfig
-from fusee.store.opening import open_database
-from fusee.store.places import MemoryPlace
-from fusee.testing.scheduler import START_US
+from fusee.runtime.store_sync.startup import Stored
+from fusee.sdk.registry import Registry
+from fusee.store.location import MemoryPlace
+from fusee.store.validation import open_database
+from fusee.testing.world.scheduler import START_US
 from fusee.vr.tickets import Tickets
 from sim.scenarios.role_line import Line
 
@@ -45,11 +45,11 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.base.ids import ShardId
-    from fusee.embed.assembly import Wake
-    from fusee.embed.member import Member
-    from fusee.engine.commitlog import AtomicGroup
+    from fusee.engine.commit_log import AtomicGroup
     from fusee.log.batch import Batch
-    from fusee.node.handover_line import OnAsked
+    from fusee.node.admin.handover import OnAsked
+    from fusee.runtime.backends.roles import Member
+    from fusee.runtime.backends.standalone import Wake
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")

@@ -17,7 +17,7 @@ from itertools import count
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.checkers.deposed import not_as_rebuilt
+from fusee.testing.checkers.follower_state import not_as_rebuilt
 from fusee.testing.checkers.ledger import Ledger
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.apps import Client, Service

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from sim.scenarios.hurt_play import HurtPlay, log_of
 
 if TYPE_CHECKING:
-    from fusee.io.group_log import GroupLog
+    from fusee.io.wal.replica import GroupLog
     from sim.cluster.machine import Machine
 
 

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 from fusee.log.batch import sections
 from fusee.record.group import decode_records, decode_section
 from fusee.testing.checkers.facts import batch_of
-from fusee.testing.device import PowerLost
-from fusee.testing.process_device import ProcessDevice
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.process_device import ProcessDevice
 from sim.scenarios.script import Moment, Written
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.log.batch import Batch
-    from fusee.testing.device import InFlight
-    from fusee.testing.process import Process
+    from fusee.testing.world.device import InFlight
+    from fusee.testing.world.process import Process
 
 
 class ScriptDevice(ProcessDevice):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 
-from fusee.testing.device import PowerLost
+from fusee.testing.world.device import PowerLost
 from sim.store.world import Countdown, StoreWorld
 
 SECOND_US = 1_000_000

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from fusee.io.lag_admission import BURST
-from fusee.testing.world import Settings
+from fusee.executor.lag_admission import BURST
+from fusee.testing.world.world import Settings
 from sim.cluster.starvation import Starvation
 from sim.scenarios.cluster_play import ClusterPlay
 

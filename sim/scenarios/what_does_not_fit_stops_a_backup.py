@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import ShardId
-from fusee.engine.table import DamagedTable
+from fusee.engine.run_table import DamagedTable
 from fusee.record.group import encode_group
 from sim.scenarios.functions_need_a_quorum import Caller
 from sim.scenarios.role_play import RolePlay

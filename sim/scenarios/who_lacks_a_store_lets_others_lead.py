@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.disk import FREE_BYTES
+from fusee.testing.world.disk import FREE_BYTES
 from sim.scenarios.hurt_play import HurtPlay
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.vr.store_duties import Build, Made
+from fusee.vr.checkpoint.store_duties import Build, Made
 from sim.scenarios.checkpoint_play import CheckpointPlay
 
 

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.record.attributes import Changes
-    from fusee.testing.marks import Marks
+    from fusee.testing.world.coverage import Marks
     from sim.store.run_log import RunLog
 
 RUN_MARKS: Final = tuple(

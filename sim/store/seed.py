@@ -6,10 +6,10 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.marks import Marks
-from fusee.testing.outcome import SeedOutcome, Verdict
-from fusee.testing.seeds import stream
-from fusee.testing.trace import Trace
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.trace import Trace
 from sim.judging import judge
 from sim.store.world import Broken
 

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
-from fusee.store.keeper import Keeper
-from fusee.store.opening import doubt, open_database
+from fusee.store.applier import Keeper
 from fusee.store.reader import Reader
-from fusee.testing.host_loop import HostLoop
-from fusee.testing.outcome import Stuck
-from fusee.testing.scheduler import Scheduler
-from fusee.testing.store_disk import StoreDisk
-from fusee.testing.threads import SimAside
+from fusee.store.validation import doubt, open_database
+from fusee.testing.world.host_loop import HostLoop
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.scheduler import Scheduler
+from fusee.testing.world.store_disk import StoreDisk
+from fusee.testing.world.threads import SimAside
 from sim.store.run_log import GROUP_ID, RunLog
 from sim.store.truth import leftovers, unfindable, untrue
 
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from fusee.base.ids import OpNumber
-    from fusee.engine.fold import StoreState
+    from fusee.engine.projection.fold import StoreState
     from fusee.log.batch import Batch
     from fusee.store.database import Database
-    from fusee.store.places import Place
-    from fusee.testing.store_disk import ChooseImage
+    from fusee.store.location import Place
+    from fusee.testing.world.store_disk import ChooseImage
 
 APPLY_US = 2_000
 SETTLE_S = 120

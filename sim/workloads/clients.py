@@ -20,10 +20,10 @@ from fusee.base.errors import (
     WorkflowFinished,
     WorkflowTerminated,
 )
-from fusee.engine.views import RunInfo, RunRow, RunStatus
+from fusee.engine.describe import RunInfo, RunRow, RunStatus
 from fusee.testing.checkers.chains import first_of, signal_of
 from fusee.testing.checkers.history import Past
-from fusee.testing.checkers.listed import mislisted
+from fusee.testing.checkers.list_results import mislisted
 from sim.workloads.interpreter import SEEN
 from sim.workloads.programs import SIGNALS
 
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.embed.engine import Engine
-    from fusee.embed.handle import Run
+    from fusee.embed.run_handle import Run
     from fusee.sdk.workflow import Workflow
     from fusee.testing.checkers.ledger import Ledger
-    from fusee.testing.process import Process
-    from fusee.testing.world import World
+    from fusee.testing.world.process import Process
+    from fusee.testing.world.world import World
     from sim.workloads.programs import Author
 
 T = TypeVar("T")

@@ -7,8 +7,8 @@ import sys
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
-from fusee.admin.health import Certificate, Vitals
-from fusee.admin.health_pages import page_of
+from fusee.admin.health.checks import Certificate, Vitals
+from fusee.admin.health.pages import page_of
 from fusee.base.measurements import DiskUsage, Measurements
 from tests.node.groups import Group
 from tests.node.looks import vitals

@@ -11,13 +11,13 @@ from functools import partial
 import msgspec
 import pytest
 
-from fusee.admin.asked import Heard, Trouble, Unheard
-from fusee.admin.caller import NoAnswer, ask_group
-from fusee.admin.caller import ask as ask_for
+from fusee.admin.status.poll import NoAnswer, ask_group
+from fusee.admin.status.poll import ask as ask_for
+from fusee.admin.status.replies import Heard, Trouble, Unheard
 from fusee.base.limits import MIB, VISITS_MAX
+from fusee.wire.admin_messages import AskHistory, AskStanding, No, decode_answer, encode
 from fusee.wire.frame import HEADER_SIZE, FrameDecoder, FrameKind, encode_frame, encode_parts
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
-from fusee.wire.operators import AskHistory, AskStanding, No, decode_answer, encode
 from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
 from tests.support.desks import GivenDesk, listening, staged
 from tests.support.standings import standing

@@ -8,11 +8,11 @@ import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
-from fusee.admin.asked import Trouble
-from fusee.admin.caller import NoAnswer, _told, ask
-from fusee.io.dev_certificates import Authority
-from fusee.io.tls import Tls
-from fusee.wire.operators import AskStanding
+from fusee.admin.status.poll import NoAnswer, _told, ask
+from fusee.admin.status.replies import Trouble
+from fusee.io.net.dev_certificates import Authority
+from fusee.io.net.tls import Tls
+from fusee.wire.admin_messages import AskStanding
 from tests.support.aio import in_loop
 from tests.support.desks import GivenDesk, listening
 from tests.support.standings import standing

@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from fusee.admin.client import Owner, OwnerLost
 from fusee.admin.messages import AskInfo, Signalled, encode_message
+from fusee.admin.socket.client import Owner, OwnerLost
 from fusee.wire.frame import encode_parts
 
 

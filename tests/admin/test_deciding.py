@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.admin.deciding import CannotDecide, Open, find_open, question_of
-from fusee.admin.judgement import judge
-from fusee.wire.operators import GiveUp, Opinion, Status, Undecided
+from fusee.admin.plans.unreadable_batch import CannotDecide, Open, find_open, question_of
+from fusee.admin.status.evaluate import judge
+from fusee.wire.admin_messages import GiveUp, Opinion, Status, Undecided
 from tests.support.standings import GROUP, blank, dead, heard, standing
 
 HASH = b"h" * 16

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.growing import members_since, slots_of
-from fusee.admin.joining import CannotJoin, teach
-from fusee.admin.judgement import judge
-from fusee.io.surroundings import Surroundings
-from fusee.node.blank_node import BlankNode, Naming
-from fusee.wire.operators import AskStanding, Status
+from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.grow import members_since, slots_of
+from fusee.admin.status.evaluate import judge
+from fusee.io.host.environment import Surroundings
+from fusee.node.admin.bootstrap import BlankNode, Naming
+from fusee.wire.admin_messages import AskStanding, Status
 from tests.support.aio import in_loop
 from tests.support.ram_device import RamDevice
 from tests.support.standings import GROUP, blank, heard, standing, table

@@ -7,7 +7,16 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from fusee.admin.health import LAG_MS_MAX, PROBES, Asked, Check, Stage, Vitals, examine, passes
+from fusee.admin.health.checks import (
+    LAG_MS_MAX,
+    PROBES,
+    Asked,
+    Check,
+    Stage,
+    Vitals,
+    examine,
+    passes,
+)
 from fusee.vr.status import Condition, NodeStatus, PeerStatus
 
 numbers = st.integers(0, 10**6)

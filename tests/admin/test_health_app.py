@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from fusee import Engine
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.health_app import HealthApp
+from fusee.admin.health.asgi import HealthApp
+from fusee.admin.health.checks import Stage, Vitals
 from tests.support.aio import in_loop
 from tests.support.probes import ask, until_code
 

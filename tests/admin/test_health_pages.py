@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.health import PROBES, Check, Stage, Vitals
-from fusee.admin.health_pages import page_of
+from fusee.admin.health.checks import PROBES, Check, Stage, Vitals
+from fusee.admin.health.pages import page_of
 
 OPEN = Vitals(stage=Stage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
 CLOSING = Vitals(stage=Stage.CLOSING, leads=True, has_quorum=True, lag_ms=0.0)

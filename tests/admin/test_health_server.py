@@ -12,9 +12,9 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.health_server import HealthServer
-from fusee.admin.http_head import HEAD_BYTES_MAX
+from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.http import HEAD_BYTES_MAX
+from fusee.admin.health.server import HealthServer
 from fusee.base.limits import HEALTH_CONNECTIONS_MAX
 from tests.support.children import ROOT
 from tests.support.probes import probe
@@ -140,8 +140,8 @@ def test_an_address_that_is_taken_is_named():
 FORKER = """
 import os
 from cluster.local.ports import free_ports
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.health_server import HealthServer
+from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.server import HealthServer
 import socket
 
 (port,) = free_ports(1)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.http_head import BadHead, Request, read_head
+from fusee.admin.health.http import BadHead, Request, read_head
 
 
 def test_a_probe_is_read_with_or_without_headers():

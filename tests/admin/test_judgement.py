@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.asked import Heard, Trouble, Unheard
-from fusee.admin.group_view import Part, ReasonCode, State
-from fusee.admin.judgement import judge
-from fusee.wire.operators import PeerStanding, Status
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.group_view import Part, ReasonCode, State
+from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.wire.admin_messages import PeerStanding, Status
 from tests.support.standings import blank, dead, heard, standing, table
 
 

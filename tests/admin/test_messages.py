@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import (
     Answered,
     AskCount,
@@ -32,12 +33,11 @@ from fusee.admin.messages import (
     decode_request,
     encode_message,
 )
-from fusee.admin.refusals import refusal_of
 from fusee.base import errors
-from fusee.engine.deleting import Deleted
-from fusee.engine.listing import RunCount, Wanted
+from fusee.engine.commands.delete import Deleted
+from fusee.engine.describe import JournalEntry, PendingOperation, RunInfo, RunRow, RunStatus
+from fusee.engine.list_types import RunCount, Wanted
 from fusee.engine.tree import Branch, RunTree
-from fusee.engine.views import JournalEntry, PendingOperation, RunInfo, RunRow, RunStatus
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.wire.frame import BadFrame, FrameFault
 

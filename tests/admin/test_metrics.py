@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given
 from msgspec.structs import fields, replace
 
-from fusee.admin.group_view import GroupView, Part, ReasonCode, ReplicaView
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.metrics import CATALOGUE
-from fusee.admin.work_metrics import HISTOGRAMS, WORK_METRICS
+from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.metrics.replica import CATALOGUE
+from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
+from fusee.admin.status.group_view import GroupView, Part, ReasonCode, ReplicaView
 from tests.admin.scrapes import knowing_everything, scrape
 from tests.admin.test_health import vitals_of
 from tests.node.groups import Group
@@ -221,8 +221,8 @@ def test_whatever_a_replica_is_in_each_series_comes_once_and_names_it(of):
 WITHOUT_THE_EXTRA = """
 import sys
 sys.modules["prometheus_client"] = None
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.health_pages import page_of
+from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.pages import page_of
 for name in ("livez", "metrics"):
     page = page_of(name, "", Vitals(stage=Stage.OPEN))
     print(page.code, page.body.decode().splitlines()[0])

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.asked import Heard, Trouble, Unheard
-from fusee.admin.recovering import CannotRecover, look_ahead
-from fusee.io.remains import read_remains
+from fusee.admin.plans.recover import CannotRecover, look_ahead
+from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.io.wal.read_only import read_remains
 from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
-from fusee.wire.operators import Status
+from fusee.wire.admin_messages import Status
 from tests.support.logs import GROUP, filled
 from tests.support.members import MEMBERS, MemberLog, chain, id_of, member_device
 from tests.support.standings import heard, standing

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.joining import CannotJoin, NotInTime, epoch_of, teach
-from fusee.admin.judgement import judge
-from fusee.admin.replacing import check_old
-from fusee.io.log_files import load_superblock
-from fusee.io.surroundings import Surroundings
+from fusee.admin.plans.add_learners import CannotJoin, NotInTime, epoch_of, teach
+from fusee.admin.plans.replace import check_old
+from fusee.admin.status.evaluate import judge
+from fusee.io.host.environment import Surroundings
+from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Role
-from fusee.node.blank_node import BlankNode, Naming
-from fusee.wire.operators import (
+from fusee.node.admin.bootstrap import BlankNode, Naming
+from fusee.wire.admin_messages import (
     AskStanding,
     Begun,
     Founded,

@@ -15,8 +15,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from fusee import Engine
-from fusee.admin.address import owner_address
-from fusee.admin.client import NoOwner, Owner, OwnerLost
 from fusee.admin.messages import (
     Answered,
     AskCount,
@@ -34,9 +32,11 @@ from fusee.admin.messages import (
     Signalled,
     encode_message,
 )
+from fusee.admin.socket.address import owner_address
+from fusee.admin.socket.client import NoOwner, Owner, OwnerLost
 from fusee.base.errors import EngineStopped
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
-from fusee.engine.listing import RunCount, Wanted
+from fusee.engine.list_types import RunCount, Wanted
 from fusee.wire.frame import FrameKind, encode_frame
 from tests.support import dev_shop as shop
 from tests.support.owners import live, strange
@@ -153,7 +153,7 @@ def test_an_engine_in_memory_has_no_socket():
         "import asyncio, sys, fusee\n"
         "async def life():\n"
         "    async with fusee.Engine.open(':memory:', workflows=[]):\n"
-        "        return 'fusee.admin.server' in sys.modules\n"
+        "        return 'fusee.admin.socket.server' in sys.modules\n"
         "print(asyncio.run(life()))"
     )
 

@@ -11,7 +11,7 @@ from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
 from bench.raw import RawWrites
 from bench.rows import Limit, Row, checked, exit_code, failed_row, table
 from bench.stats import gaps, p50, p99, unrest
-from fusee.io.mounts import find_mount
+from fusee.io.disk.mounts import find_mount
 
 
 def row_of(**figures: float) -> Row:

@@ -17,15 +17,15 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee import Cluster, Engine
-from fusee.embed.membership import Space, checked_self, open_node, take_seat
-from fusee.embed.programs import Registry
-from fusee.embed.replica_store import ReplicaStore
-from fusee.io.log_files import read_superblock
-from fusee.io.submitter import Submitter
-from fusee.io.surroundings import Surroundings, run_here
-from fusee.node.member_log import MemberLog
+from fusee.io.disk.submitter import Submitter
+from fusee.io.host.environment import Surroundings, run_here
+from fusee.io.wal.files import read_superblock
 from fusee.node.node_thread import NodeThread
+from fusee.node.replica_log_driver import MemberLog
+from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.runtime.backends.replicated import Space, checked_self, open_node, take_seat
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.store.stores import StoreFiles
 from tests.budgets.test_local import COUNT, chain
 from tests.support.call_counts import CallCounts, counted_calls
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.embed.assembly import Assembly, Wake
+    from fusee.runtime.backends.standalone import Assembly, Wake
 
 IDLE_S = 10
 

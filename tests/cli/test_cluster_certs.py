@@ -8,7 +8,7 @@ import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
-from fusee.io.tls import Tls, TlsFiles
+from fusee.io.net.tls import Tls, TlsFiles
 
 
 def make(fusee, directory, *replicas, cluster="orders", **options):

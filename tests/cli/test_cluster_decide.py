@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.wire.operators import Begun, Opinion, PeerStanding, Status, Undecided
+from fusee.wire.admin_messages import Begun, Opinion, PeerStanding, Status, Undecided
 from tests.support.desks import staged
 
 DROP = ("cluster", "decide", "--drop-op", 9, "--accept-data-loss")

@@ -8,7 +8,16 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from fusee.wire.operators import Begun, CutOff, Drain, HandOver, LeaveView, No, PeerStanding, Status
+from fusee.wire.admin_messages import (
+    Begun,
+    CutOff,
+    Drain,
+    HandOver,
+    LeaveView,
+    No,
+    PeerStanding,
+    Status,
+)
 from tests.support.desks import staged
 from tests.support.standings import GROUP
 

@@ -11,11 +11,11 @@ from threading import Event, Thread
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee.io.clock import SystemClock
-from fusee.io.file_device import FileDevice
-from fusee.io.member import open_member
-from fusee.io.methods import candidate_methods
-from fusee.io.submitter import Submitter
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.clock import SystemClock
+from fusee.io.wal.replica_open import open_member
 from tests.support import dev_shop as shop
 from tests.support.children import ROOT, environment
 from tests.support.owners import live

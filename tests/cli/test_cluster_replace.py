@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.cli.joining import AGAIN_S
-from fusee.wire.operators import No, Replace, Replaced, Status
+from fusee.cli.cluster.learners import AGAIN_S
+from fusee.wire.admin_messages import No, Replace, Replaced, Status
 from tests.support.desks import staged
 from tests.support.standings import GROUP, blank
 

@@ -8,7 +8,7 @@ import signal
 import pytest
 from msgspec.structs import replace
 
-from fusee.wire.operators import History, PeerStanding, ViewBegun
+from fusee.wire.admin_messages import History, PeerStanding, ViewBegun
 from tests.support.desks import staged
 from tests.support.standings import NOW_US, table
 

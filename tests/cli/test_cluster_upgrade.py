@@ -7,7 +7,7 @@ import json
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.operators import No, RaiseLevel, Replaced
+from fusee.wire.admin_messages import No, RaiseLevel, Replaced
 from tests.support.desks import staged
 
 

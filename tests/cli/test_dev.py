@@ -10,8 +10,8 @@ import sys
 
 import pytest
 
-from fusee.admin.client import NoOwner, Owner
 from fusee.admin.messages import AskRun, Shown
+from fusee.admin.socket.client import NoOwner, Owner
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import click
 
-from fusee.cli.exits import ExitCode
-from fusee.cli.finding import STATUSES
+from fusee.cli.exit_codes import ExitCode
 from fusee.cli.main import cli
+from fusee.cli.runs.list import STATUSES
 
 PAGE = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
 

@@ -24,11 +24,11 @@ from fusee.base.errors import (
     RunHeld,
     StorageFull,
 )
-from fusee.cli.exits import ExitCode, failure_of_refusal
+from fusee.cli.exit_codes import ExitCode, failure_of_refusal
 from fusee.cli.main import Fusee, cli
-from fusee.io.file_device import FileDevice
-from fusee.io.file_log import FileLog
-from fusee.io.methods import candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.standalone import FileLog
 from fusee.log import superblock as sb
 from tests.support import dev_shop as shop
 from tests.support.children import environment

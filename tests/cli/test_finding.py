@@ -9,8 +9,8 @@ from contextlib import contextmanager
 import pytest
 
 from fusee import Context, Retry, SearchKey, workflow
-from fusee.cli.bulk import each, newest_of_each
-from fusee.cli.exits import CommandFailed, ExitCode
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.runs.bulk import each, newest_of_each
 from tests.support.owners import live
 
 size = SearchKey[int]("Size")

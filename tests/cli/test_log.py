@@ -6,13 +6,13 @@ import json
 
 import pytest
 
-from fusee.io.file_device import FileDevice
-from fusee.io.founding import found_group
-from fusee.io.log_files import load_superblock
-from fusee.io.methods import candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.bootstrap import found_group
+from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Member
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
+from fusee.store.location import FilePlace
+from fusee.store.validation import open_database
 from tests.node.test_offline import fill
 from tests.support.trimmed import killed, trim
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.io.founding import Founded, new_learner
-from fusee.wire.operators import AskStanding
+from fusee.io.wal.bootstrap import Founded, new_learner
+from fusee.wire.admin_messages import AskStanding
 from tests.support.clusters import NAMES, found, make_directory
 from tests.support.desks import staged
 from tests.support.standings import GROUP, blank, table

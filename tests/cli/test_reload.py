@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from fusee.cli.exits import CommandFailed
-from fusee.cli.reload import _Reloader
+from fusee.cli.dev.reload import _Reloader
+from fusee.cli.exit_codes import CommandFailed
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 

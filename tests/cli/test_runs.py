@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Context, workflow
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.cli.show import JOURNAL_HEADER
+from fusee.cli.runs.show import JOURNAL_HEADER
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 

@@ -8,9 +8,9 @@ import pytest
 
 from fusee import Context, RunNotFound, Signal, workflow
 from fusee.base.durations import instant
-from fusee.cli.tree import drawn
+from fusee.cli.runs.tree import drawn
+from fusee.engine.describe import RunInfo, RunStatus
 from fusee.engine.tree import RunTree, grow
-from fusee.engine.views import RunInfo, RunStatus
 from tests.support.owners import live
 
 go = Signal[str]("go")

@@ -14,8 +14,8 @@ import click
 
 import fusee
 import fusee.testing
-from fusee.admin.health_pages import page_of
-from fusee.cli.exits import ExitCode
+from fusee.admin.health.pages import page_of
+from fusee.cli.exit_codes import ExitCode
 from fusee.cli.main import cli
 from tests.admin.scrapes import knowing_everything, scrape
 

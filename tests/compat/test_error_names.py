@@ -14,7 +14,7 @@ import pytest
 
 import fusee
 import fusee.testing
-from fusee.record.failure import decode_failure, encode_failure
+from fusee.record.failure.encode import decode_failure, encode_failure
 
 BASE_ERRORS = """
     AcknowledgedDataLost AlreadyFinished AlreadyRunning Backlogged BadQuery CodeError

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
 from fusee.log.segment import DATA_START, segment_name
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.skipif(
 READ_LOG = """
 import sys
 from pathlib import Path
-from fusee.node.inspecting import inspect_log
+from fusee.offline.inspect_log import inspect_log
 
 facts = inspect_log(Path(sys.argv[1]))
 print(facts.head_op, facts.is_end_certain, facts.damaged_ops)

@@ -15,12 +15,12 @@ import pytest
 
 from fusee import AcknowledgedDataLost, DirectoryRefused, Engine
 from fusee.base.checksum import hash128
-from fusee.embed.assembly import Assembly, assemble_on
-from fusee.embed.programs import Registry
-from fusee.io.directory import Directory
+from fusee.io.disk.directory import Directory
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, SegmentSizes
-from fusee.store.places import FILE
+from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.sdk.registry import Registry
+from fusee.store.location import FILE
 from tests.support.counting import count_up
 from tests.support.devices import open_device
 

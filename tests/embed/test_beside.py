@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from fusee.embed.beside import beside
-from fusee.io.surroundings import thread_aside
+from fusee.io.host.background import beside
+from fusee.io.host.environment import thread_aside
 from tests.support.aio import in_loop
 
 

@@ -10,8 +10,8 @@ from collections.abc import Callable
 import pytest
 
 from fusee import Context, Engine, RunHeld, Signal, workflow
-from fusee.embed.watchdog import LOOKS
-from fusee.io.surroundings import Surroundings
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.watchdog import LOOKS
 from tests.support.aio import in_loop
 from tests.support.threads import NewThreads
 from tests.support.worlds import StillClock, World, opened

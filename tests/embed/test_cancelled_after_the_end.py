@@ -6,7 +6,7 @@ import asyncio
 
 from fusee import Context, Signal, StepCancelled, workflow
 from fusee.engine.turns import run_turns
-from fusee.loop.running import RunningLoop
+from fusee.loop.current_loop import RunningLoop
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
 from tests.support.aio import in_loop
 from tests.support.worlds import opened

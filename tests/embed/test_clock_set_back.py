@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.embed.assembly import Assembly, assemble_on
-from fusee.embed.programs import Registry
-from fusee.io.clock import SystemClock
-from fusee.io.directory import Directory
+from fusee.io.disk.directory import Directory
+from fusee.io.host.clock import SystemClock
+from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.counting import count_up
 from tests.support.devices import open_device

@@ -20,9 +20,9 @@ from fusee.base.errors import (
 )
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX
 from fusee.embed.engine import Engine
-from fusee.engine import messages
-from fusee.engine.run import Finished
-from fusee.engine.views import RunStatus
+from fusee.engine.commands import messages
+from fusee.engine.describe import RunStatus
+from fusee.engine.run_state import Finished
 from fusee.record.kinds import Closed, Continues, SignalReceived, Started
 from tests.support.aio import in_loop
 from tests.support.prefixes import Ledger, crash_at_every_point

@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.errors import EngineError, RunStoreDamaged
-from fusee.store.places import FILE
+from fusee.store.location import FILE
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:

@@ -8,12 +8,12 @@ import shutil
 import pytest
 
 from fusee import RunNotFound
-from fusee.io.methods import candidate_methods
-from fusee.io.remains import read_remains
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.read_only import read_remains
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
-from fusee.node.offline import closed_directory
+from fusee.offline.directory import closed_directory
 from fusee.vr.state import Timing
 from tests.real.lives import calibrate_as
 from tests.support.aio import in_loop, until

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.engine.run import Held, Run
+from fusee.engine.run_state import Held, Run
 from fusee.record.kinds import AnyRecord
 from tests.support import steps
 from tests.support.aio import in_loop

@@ -12,12 +12,12 @@ import pytest
 from fusee import Engine, EngineStopped, StorageFull
 from fusee.base.errors import DirectoryLocked
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-from fusee.embed.assembly import abandon
-from fusee.embed.services import LogMaintenanceService
-from fusee.io.directory import Directory
-from fusee.io.file_device import FileDevice
-from fusee.io.methods import Method
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import Method
 from fusee.log.device import NoSpace
+from fusee.runtime.backends.standalone import abandon
+from fusee.runtime.service_list import LogMaintenanceService
 from tests.support.crash_device import CrashDevice, Failure
 from tests.support.engines import engine_on, formatted
 from tests.support.ledger import UncheckedService

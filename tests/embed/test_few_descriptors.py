@@ -9,7 +9,7 @@ import pytest
 
 from fusee import Context, DirectoryRefused, Engine, workflow
 from fusee.base.limits import MIB
-from fusee.io.calibration import calibrate
+from fusee.io.disk.calibration import calibrate
 from tests.support.aio import in_loop, until
 from tests.support.descriptors import no_descriptors_left
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.engine.firing import fire_timers
+from fusee.engine.due_timers import fire_timers
 from fusee.engine.turns import run_turns
 from fusee.record.kinds import Completed, Outcome
 from tests.support.aio import in_loop

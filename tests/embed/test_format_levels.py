@@ -14,16 +14,16 @@ import pytest
 from msgspec.structs import replace
 
 from fusee import Context, Engine, Signal, workflow
-from fusee.admin.caller import ask
-from fusee.admin.founding_plan import CannotFound, plan_founding
+from fusee.admin.plans.init import CannotFound, plan_founding
+from fusee.admin.status.poll import ask
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import NewGroup
-from fusee.io.new_directory import create_directory
-from fusee.io.new_log import write_log
+from fusee.io.disk.new_directory import create_directory
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.clone import write_log
+from fusee.io.wal.files import NewGroup
 from fusee.log.superblock import Member
-from fusee.node.offline import read_superblock
-from fusee.wire.operators import No, NoReason, RaiseLevel, Replaced
+from fusee.offline.directory import read_superblock
+from fusee.wire.admin_messages import No, NoReason, RaiseLevel, Replaced
 from tests.node.test_copying import copy
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, free_addresses, make_directory

@@ -18,14 +18,14 @@ from fusee import (
     Signal,
     workflow,
 )
-from fusee.admin.asked import Heard
-from fusee.admin.caller import ask, ask_group
-from fusee.admin.founding_plan import carry_out, plan_founding
+from fusee.admin.plans.init import carry_out, plan_founding
+from fusee.admin.status.poll import ask, ask_group
+from fusee.admin.status.replies import Heard
 from fusee.api.requests import Show
 from fusee.base.clock import Clock
-from fusee.embed.assembly import Assembly, Opening, Wake, assemble_directory
-from fusee.embed.founding import Founding
-from fusee.embed.programs import Registry
+from fusee.runtime.backends.bootstrap import Founding
+from fusee.runtime.backends.standalone import Assembly, Opening, Wake, assemble_directory
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses
 from tests.support.clusters import found as made

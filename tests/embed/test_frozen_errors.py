@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import fusee
 from fusee import Context, Retry
-from fusee.record.failure import decode_failure, encode_failure
+from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.testing import Faults, Simulator
 
 

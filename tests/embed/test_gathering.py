@@ -7,7 +7,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.embed.gathering import GATHER_NS, Gathering
+from fusee.runtime.flush_coalescer import GATHER_NS, Gathering
 from sim.scenarios.cluster_play import ClusterPlay
 from tests.node.groups import Times
 

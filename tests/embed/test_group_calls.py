@@ -30,7 +30,7 @@ from fusee.base.limits import (
     WAITING_CALLS_MAX,
     WIRE_FRAME_BYTES_MAX,
 )
-from fusee.embed.standby import PAUSE_S_MAX, TRIES_MAX
+from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX
 from fusee.sdk.workflow import Workflow
 from sim.scenarios.role_group import Group, Seat
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, spin, until

@@ -11,7 +11,7 @@ import pytest
 import fusee
 from fusee import Context
 from fusee.sdk.workflow import Workflow
-from fusee.wire.operators import CutOff
+from fusee.wire.admin_messages import CutOff
 from sim.scenarios.role_group import Group, Seat
 from tests.support.aio import in_loop
 from tests.support.steps import Held

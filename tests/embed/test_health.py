@@ -9,15 +9,15 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, workflow
-from fusee.admin import caller
-from fusee.admin.health import PROBES
-from fusee.embed.assembly import assemble_memory
-from fusee.embed.programs import Registry
-from fusee.io.clock import SystemClock
-from fusee.io.dev_certificates import Authority
-from fusee.io.surroundings import Surroundings
+from fusee.admin.health.checks import PROBES
+from fusee.admin.status import poll
+from fusee.io.host.clock import SystemClock
+from fusee.io.host.environment import Surroundings
+from fusee.io.net.dev_certificates import Authority
+from fusee.runtime.backends.standalone import assemble_memory
 from fusee.runtime.config import EngineConfig
-from fusee.wire.operators import Drain
+from fusee.sdk.registry import Registry
+from fusee.wire.admin_messages import Drain
 from tests.admin.scrapes import Scrape
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses, replicas
@@ -216,12 +216,12 @@ async def test_a_replica_that_an_operator_has_drained_gets_no_traffic_unless_it_
         group_id = (await group.standing(first)).group_id
 
         for name in (first, backup):
-            await caller.ask(group.addresses[name], Drain(group_id), timeout_s=60)
+            await poll.ask(group.addresses[name], Drain(group_id), timeout_s=60)
 
         assert "[-]serving failed: is drained" in (await ask(health[backup], "/readyz"))[1]
         assert (await ask(health[backup], "/livez"))[0] == 200
         await until_code(health[first], "/primary", 200)
-        await caller.ask(group.addresses[backup], Drain(group_id, is_drained=False), timeout_s=60)
+        await poll.ask(group.addresses[backup], Drain(group_id, is_drained=False), timeout_s=60)
         await until_code(health[backup], "/readyz", 200)
 
 

@@ -12,7 +12,7 @@ from typing import Any, cast
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.embed.marking import Marking
+from fusee.runtime.store_sync.marks import Marking
 from tests.embed.test_marking import Node, NothingOver
 from tests.support.aio import run_on
 from tests.support.processes import start_python

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee import Context, Engine, workflow
 from fusee.base.limits import KIB
-from fusee.embed.housekeeping import DELAY_S, DUE_BYTES
 from fusee.log.segment import SegmentSizes, segment_name
+from fusee.runtime.tick_scheduler import DELAY_S, DUE_BYTES
 from tests.support.aio import in_loop, spin
 from tests.support.call_counts import counted_calls
 from tests.support.counting import count_up

@@ -6,13 +6,13 @@ import asyncio
 import gc
 
 from fusee import Context, Signal, workflow
-from fusee.embed.assembly import assemble_memory
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.engine.parking import COMING_MAX
-from fusee.engine.run import Run
-from fusee.engine.waking import is_coming
-from fusee.io.surroundings import Surroundings
+from fusee.engine.residency.park import COMING_MAX
+from fusee.engine.residency.takeover import is_coming
+from fusee.engine.run_state import Run
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_memory
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.held_writes import SlowDisk
 from tests.support.worlds import StillClock, opened

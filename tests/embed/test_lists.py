@@ -12,7 +12,7 @@ import pytest
 from fusee import BadQuery, Context, Engine, EngineStopped, RunStatus, SearchKey, workflow
 from fusee.api.requests import Runs
 from fusee.base.errors import NotPrimary
-from fusee.embed.client import Client
+from fusee.client.local import Client
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, workflow
 from fusee.log.frame import ENVELOPE_SIZE, BadFrame, FrameKind, decode_envelope
 from fusee.log.segment import DATA_START, segment_name
-from fusee.node.inspecting import inspect_log
+from fusee.offline.inspect_log import inspect_log
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, Replicas, replicas
 

@@ -9,10 +9,10 @@ import pytest
 
 from fusee import Context, Engine, workflow
 from fusee.base.errors import DirectoryRefused
-from fusee.embed.assembly import assemble_on
-from fusee.embed.programs import Registry
 from fusee.log.segment import SegmentSizes, segment_number
-from fusee.store.places import FILE, FilePlace
+from fusee.runtime.backends.standalone import assemble_on
+from fusee.sdk.registry import Registry
+from fusee.store.location import FILE, FilePlace
 from tests.support.aio import in_loop
 from tests.support.ram_device import RamDevice
 

@@ -10,8 +10,8 @@ from fusee.api import requests
 from fusee.api.envelopes import Call, decode
 from fusee.base.errors import EngineStopped, OutcomeUnknown
 from fusee.base.limits import CALLS_AWAY_MAX, WAITING_CALLS_MAX
-from fusee.embed.standby import TRIES_MAX
-from fusee.engine.commitlog import Pressure
+from fusee.client.retry_queue import TRIES_MAX
+from fusee.engine.commit_log import Pressure
 from sim.scenarios.role_group import Group
 from tests.embed.test_group_calls import go, renamed, speaker, three, waiter
 from tests.support.aio import in_loop, spin, until

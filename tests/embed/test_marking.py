@@ -6,9 +6,9 @@ import asyncio
 from typing import Any, cast
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.embed.marking import Marking
-from fusee.testing.host_loop import HostLoop
-from fusee.testing.scheduler import Scheduler
+from fusee.runtime.store_sync.marks import Marking
+from fusee.testing.world.host_loop import HostLoop
+from fusee.testing.world.scheduler import Scheduler
 from tests.support.aio import in_loop
 
 

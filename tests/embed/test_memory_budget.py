@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.embed.assembly import assemble_memory
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.engine.budget import WAITING_BYTES, weight_of
-from fusee.io.surroundings import Surroundings
+from fusee.engine.residency.memory_budget import WAITING_BYTES, weight_of
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_memory
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin
 from tests.support.worlds import StillClock
 

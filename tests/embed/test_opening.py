@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from fusee import Context, DirectoryLocked, Engine, workflow
-from fusee.embed.assembly import assemble_directory
-from fusee.embed.programs import Registry
-from fusee.io.calibration import Calibration, identify_disk, recall
-from fusee.io.directory import Directory, _held
-from fusee.io.file_device import FileDevice
-from fusee.io.surroundings import Surroundings
+from fusee.io.disk.calibration import Calibration, identify_disk, recall
+from fusee.io.disk.directory import Directory, _held
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_directory
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin, until
 
 

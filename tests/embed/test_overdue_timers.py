@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee import Context, workflow
-from fusee.embed.assembly import assemble_directory
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.engine import parking
-from fusee.io.surroundings import Surroundings
+from fusee.engine.residency import park
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_directory
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, until
 from tests.support.worlds import StillClock
 
@@ -92,7 +92,7 @@ async def test_the_order_depends_neither_on_journals_nor_on_parking(
 async def test_few_parked_runs_wait_in_memory_for_a_long_replay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(parking, "COMING_MAX", 10)
+    monkeypatch.setattr(park, "COMING_MAX", 10)
     clock = StillClock()
     await fall_asleep(tmp_path, clock, range(RUNS))
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fusee import Cluster
-from fusee.embed.membership import checked_self
 from fusee.log.superblock import LogBase, Member, Role, Superblock
+from fusee.runtime.backends.replicated import checked_self
 
 TABLE = tuple(
     Member(slot, name, f"127.0.0.1:700{slot}", name.encode() * 16)

@@ -12,10 +12,10 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.limits import MIB, STOP_STEPS_BYTES, STORE_BEHIND_S_MAX
-from fusee.embed.assembly import assemble_memory
-from fusee.embed.programs import Registry
-from fusee.engine.commitlog import Pressure
-from fusee.io.surroundings import Surroundings
+from fusee.engine.commit_log import Pressure
+from fusee.io.host.environment import Surroundings
+from fusee.runtime.backends.standalone import assemble_memory
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin, until
 from tests.support.steps import Held
 from tests.support.worlds import HeldLog, StillClock, World, opened

@@ -16,8 +16,8 @@ FAILING = """
 import asyncio, functools, sys
 from fusee import Engine, EngineStopped
 from fusee.runtime.config import EngineConfig
-from fusee.embed.assembly import assemble_on
-from fusee.embed.programs import Registry
+from fusee.runtime.backends.standalone import assemble_on
+from fusee.sdk.registry import Registry
 from tests.support.counting import count_up
 from tests.support.crash_device import CrashDevice, Failure
 

@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Context, Engine, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
-from fusee.embed.pump import WRITE_TURNS
+from fusee.runtime.pump import WRITE_TURNS
 from tests.support.aio import spin
 from tests.support.counting import count_up
 from tests.support.virtual_time import run_in_virtual_time

@@ -8,15 +8,15 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.base.errors import DirectoryRefused, EngineError, RunStoreDamaged
-from fusee.embed.finding import Finding
-from fusee.embed.replica_store import ReplicaStore
-from fusee.engine.listing import Wanted
-from fusee.io.surroundings import run_here
+from fusee.client.search import Finding
+from fusee.engine.list_types import Wanted
+from fusee.io.host.environment import run_here
 from fusee.log.superblock import Checkpoint, LogBase, Member, Superblock
-from fusee.store.export import checkpoint_at
-from fusee.store.opening import open_database
-from fusee.store.places import file_of
+from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.store.checkpoint.export import checkpoint_at
+from fusee.store.location import file_of
 from fusee.store.stores import StoreFiles
+from fusee.store.validation import open_database
 from sim.scenarios.role_group import Group, Seat
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.embed.test_damaged_stores import garble_index
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from fusee.engine.fold import StoreState
+    from fusee.engine.projection.fold import StoreState
 
 SUPERBLOCK = Superblock(GROUP_ID, bytes(16), LogBase(1, 0))
 

@@ -10,9 +10,9 @@ from itertools import count
 import pytest
 
 from fusee import Context, Signal, current_step, workflow
-from fusee.embed.membership import MemberAssembly
+from fusee.runtime.backends.replicated import MemberAssembly
 from fusee.vr.status import Cause
-from fusee.wire.operators import Begun, No
+from fusee.wire.admin_messages import Begun, No
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, free_addresses, replicas
 

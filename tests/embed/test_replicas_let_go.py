@@ -6,8 +6,8 @@ import asyncio
 import gc
 
 from fusee import Context, workflow
-from fusee.engine.run import Run
-from fusee.io.surroundings import Surroundings
+from fusee.engine.run_state import Run
+from fusee.io.host.environment import Surroundings
 from sim.scenarios.role_group import Group, Seat
 from tests.support.aio import in_loop
 

@@ -8,11 +8,11 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, workflow
-from fusee.admin.asked import Heard
-from fusee.admin.group_view import ReasonCode
-from fusee.admin.judgement import judge
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.group_view import ReasonCode
+from fusee.admin.status.replies import Heard
 from fusee.base.errors import DirectoryRefused
-from fusee.io.member import MemberBarred
+from fusee.io.wal.replica_open import MemberBarred
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, replicas
 from tests.support.trimmed import killed

@@ -232,7 +232,7 @@ async def test_a_run_with_too_many_unread_signals_refuses_more_until_it_reads() 
 
 def world_signal(world: Any, i: int) -> None:
     """Signal without a wait for its ack: 10,000 of those are not this test's subject."""
-    from fusee.engine.messages import signal
+    from fusee.engine.commands.messages import signal
 
     signal(world.core, "w", None, "flood", f"s{i}", b"1")
 

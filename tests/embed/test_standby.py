@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.embed.standby import PAUSE_S_MAX, TRIES_MAX, Standby
+from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX, Standby
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, spin
 
 COUNT = 10 * TRIES_MAX

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.embed.telling import TOLD_MAX, tell
+from fusee.client.waiters import TOLD_MAX, tell
 from tests.support.aio import in_loop
 
 

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from fusee import DirectoryRefused, Engine, EngineError, RunStoreDamaged
-from fusee.embed.assembly import Assembly, assemble_on
-from fusee.embed.programs import Registry
-from fusee.io.directory import Directory
+from fusee.io.disk.directory import Directory
 from fusee.log.segment import SegmentSizes
-from fusee.store.places import FILE, OLD
+from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.sdk.registry import Registry
+from fusee.store.location import FILE, OLD
 from sim.files.places import VfsPlace
 from sim.files.volume import NEW, Remains, Volume
 from tests.support.aio import in_loop

@@ -8,11 +8,11 @@ import re
 
 import pytest
 
-from fusee.admin.caller import ask
-from fusee.admin.views import changes_of
+from fusee.admin.status.poll import ask
+from fusee.admin.status.view_history import changes_of
 from fusee.node.history_file import HISTORY_FILE, HistoryFile
 from fusee.vr.status import Cause, ViewChange
-from fusee.wire.operators import AskHistory, ViewBegun
+from fusee.wire.admin_messages import AskHistory, ViewBegun
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
 

@@ -13,7 +13,7 @@ import fusee
 from fusee import Context, Engine, RetriesExhausted, Retry, workflow
 from fusee.base.errors import WorkflowFailed
 from fusee.base.ids import Ticket
-from fusee.io.directory import Directory
+from fusee.io.disk.directory import Directory
 from fusee.sdk.workflow import Workflow
 from tests.support.aio import until
 from tests.support.crash_device import CrashDevice, Death

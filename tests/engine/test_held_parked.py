@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from fusee import Context, workflow
-from fusee.embed.programs import Registry
+from fusee.sdk.registry import Registry
 from fusee.testing.client import SimEngine
-from fusee.testing.world import World
+from fusee.testing.world.world import World
 
 DAY_S = 86_400
 

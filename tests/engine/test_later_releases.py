@@ -9,9 +9,9 @@ import pytest
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.dues import Dues
-from fusee.engine.fold import Fold, StoreState
-from fusee.engine.recovery import Recovery
+from fusee.engine.projection.fold import Fold, StoreState
+from fusee.engine.projection.recovery import Recovery
+from fusee.engine.residency.timer_index import Dues
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import STARTS, encode_group, encode_records, encode_section
 from fusee.record.kinds import Started

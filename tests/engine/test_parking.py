@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from fusee.embed.stored import Stored
-from fusee.engine.dues import Dues
-from fusee.engine.firing import fire_timers
-from fusee.engine.waking import Waking
+from fusee.engine.due_timers import fire_timers
+from fusee.engine.residency.takeover import Waking
+from fusee.engine.residency.timer_index import Dues
 from fusee.record.kinds import OpKind, Scheduled, Started
-from fusee.store.opening import open_database
-from fusee.testing.store_disk import StoreDisk
+from fusee.runtime.store_sync.startup import Stored
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.scenarios.role_group import Group, Seat
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.engine.test_roles import core_of

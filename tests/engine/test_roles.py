@@ -13,24 +13,25 @@ from hypothesis import strategies as st
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import SHARD_COUNT
-from fusee.embed.stored import Stored
-from fusee.engine import admission, continuing, deleting, messages
-from fusee.engine.admission import StartPolicy
-from fusee.engine.commitlog import Leading
+from fusee.engine.commands import delete, messages, start
+from fusee.engine.commands.start import StartPolicy
+from fusee.engine.commit_log import Leading
 from fusee.engine.core import Core
-from fusee.engine.dues import Dues
-from fusee.engine.recovery import Recovery
+from fusee.engine.ops import continue_as_new
+from fusee.engine.projection.recovery import Recovery
+from fusee.engine.projection.undo import take_back
+from fusee.engine.residency.timer_index import Dues
 from fusee.engine.roles import Roles
-from fusee.engine.table import DamagedTable, RunTable
+from fusee.engine.run_table import DamagedTable, RunTable
 from fusee.engine.turns import closed
-from fusee.engine.undo import take_back
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
 from fusee.record.kinds import Closed, Scheduled, Started, Status
-from fusee.store.opening import open_database
-from fusee.store.places import MemoryPlace
-from fusee.testing.checkers.rebuilt import compare
-from fusee.testing.replay import NothingRuns
+from fusee.runtime.store_sync.startup import Stored
+from fusee.store.location import MemoryPlace
+from fusee.store.validation import open_database
+from fusee.testing.checkers.rebuilt_state import compare
+from fusee.testing.replay.worker import NothingRuns
 from sim.scenarios.a_deposed_engine_is_as_rebuilt import Orders
 from sim.scenarios.role_group import Group, Seat
 from sim.scenarios.role_play import RolePlay
@@ -108,7 +109,7 @@ def continue_run(core: Core, workflow_id: str) -> None:
     run = messages.find_open(core, workflow_id, None)
     messages.signals_of(core, run)
     facts = run.facts()
-    continuing.go_on(core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ())
+    continue_as_new.go_on(core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ())
     closed(core, run)
 
 
@@ -123,7 +124,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
                 workflow_id, request, on_conflict = call
                 started = Started("w", "1", b"", bytes([request]) * 16, number)
                 policy = StartPolicy(on_conflict, "allow")
-                admission.start(core, workflow_id, started, policy)
+                start.start(core, workflow_id, started, policy)
             elif len(call) == 1:
                 continue_run(core, call[0])
             else:
@@ -152,10 +153,10 @@ def test_a_deletion_that_is_not_decided_leaves_the_run():
     seat = group.primary = Seat(group, 0)
     core = core_of(seat)
     started = Started("w", "1", b"", bytes(16), 1)
-    admission.start(core, "a", started, StartPolicy())
+    start.start(core, "a", started, StartPolicy())
     finished(core, "a")
     kept = len(seat.undecided)
-    deleted, _ = deleting.delete(core, "a", None)
+    deleted, _ = delete.delete(core, "a", None)
     assert (deleted.ordinal, deleted.was_there) == (1, True)
     log = seat.take_undecided()
     assert len(log) == kept + 1
@@ -171,19 +172,19 @@ def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
     group = Group()
     seat = group.primary = Seat(group, 0)
     core = core_of(seat)
-    admission.start(core, "a", Started("w", "1", b"", bytes(16), 1), StartPolicy())
+    start.start(core, "a", Started("w", "1", b"", bytes(16), 1), StartPolicy())
     for number in range(3):
         messages.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
     continue_run(core, "a")
 
     with pytest.raises(messages.Refused) as refused:
-        deleting.delete(core, "a", 1)
+        delete.delete(core, "a", 1)
     assert "has not taken over yet" in str(refused.value.error)
 
     heir = messages.find_open(core, "a", None)
-    while continuing.inherit(core, heir, continuing.signals_in(heir)[0]):
+    while continue_as_new.inherit(core, heir, continue_as_new.signals_in(heir)[0]):
         pass
-    assert deleting.delete(core, "a", 1)[0].was_there
+    assert delete.delete(core, "a", 1)[0].was_there
 
 
 def test_batches_of_the_protocol_hold_no_runs():

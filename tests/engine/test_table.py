@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.table import RunTable
+from fusee.engine.run_table import RunTable
 from fusee.record.kinds import Continues, Started, Status
 from sim.store.run_log import RunLog
 from tests.engine.test_parking import stored_with

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.calibration import (
+from fusee.io.disk.calibration import (
     CALIBRATION_FILE,
     Calibration,
     calibrate,
@@ -21,9 +21,9 @@ from fusee.io.calibration import (
     identify_disk,
     recall,
 )
+from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.disk_check import check_disk
 from fusee.io.measure import SCRATCH_PREFIX, Timing
-from fusee.io.methods import Method, candidate_methods
 
 MEMORY = Path("/dev/shm")
 

@@ -9,7 +9,7 @@ from textwrap import dedent
 
 import pytest
 
-from fusee.io.clock import SystemClock
+from fusee.io.host.clock import SystemClock
 
 
 def test_wall_time_is_in_microseconds():
@@ -33,7 +33,7 @@ def test_time_goes_on_while_the_machine_sleeps():
     """In a time namespace that is like a machine which has slept for a day."""
     script = """
         import time
-        from fusee.io.clock import SystemClock
+        from fusee.io.host.clock import SystemClock
         print(round((SystemClock().monotonic_ns() - time.monotonic_ns()) / 1e9) // 86_400)
     """
     asleep = ["unshare", "--time", "--boottime", "86400", "--fork"]

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from fusee.base.errors import DirectoryLocked, DirectoryRefused
-from fusee.io.calibration import CALIBRATION_FILE
-from fusee.io.directory import LOCK_FILE, Directory, check_file_system, kept_closed
-from fusee.io.holder import find_holder
-from fusee.io.mounts import Mount
+from fusee.io.disk.calibration import CALIBRATION_FILE
+from fusee.io.disk.directory import LOCK_FILE, Directory, check_file_system, kept_closed
+from fusee.io.disk.lock_holder import find_holder
+from fusee.io.disk.mounts import Mount
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="becoming another user needs root")
 needs_fork = pytest.mark.skipif(not hasattr(os, "fork"), reason="no fork here")
@@ -28,7 +28,7 @@ def other_process_holding(start_python):
     def hold(path):
         script = """
             import sys
-            from fusee.io.directory import Directory
+            from fusee.io.disk.directory import Directory
             directory = Directory.acquire(sys.argv[1])
             print("open", flush=True)
             sys.stdin.read()
@@ -132,7 +132,7 @@ def test_a_withheld_lock_is_held_until_the_process_ends(tmp_path, run_python):
     script = """
         import sys
         from fusee.base.errors import DirectoryLocked
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         directory = Directory.acquire(sys.argv[1])
         directory.withhold_release("a buffered flush failed")
         directory.release()
@@ -203,7 +203,7 @@ def test_no_permission_is_refused_with_the_command_that_helps(below, run_python)
     script = """
         import os, sys
         from fusee.base.errors import DirectoryRefused
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         os.setgid(65534)
         os.setuid(65534)
         try:
@@ -225,7 +225,7 @@ def test_files_that_a_command_run_as_root_has_left_are_not_taken_for_damaged(run
     script = """
         import os, sys
         from fusee.base.errors import DirectoryRefused
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         os.setgid(65534)
         os.setuid(65534)
         try:
@@ -251,8 +251,8 @@ def test_a_directory_is_opened_though_root_has_measured_its_disk(run_python):
     script = """
         import os, sys
         from pathlib import Path
-        from fusee.io.calibration import calibrate
-        from fusee.io.directory import Directory
+        from fusee.io.disk.calibration import calibrate
+        from fusee.io.disk.directory import Directory
         os.setgid(65534)
         os.setuid(65534)
         directory = Directory.acquire(sys.argv[1])
@@ -275,7 +275,7 @@ def test_a_forked_child_may_not_use_the_engine_and_cannot_release_it(tmp_path, r
     script = """
         import os, sys
         from fusee.base.errors import DirectoryLocked, ForkedEngine
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         directory = Directory.acquire(sys.argv[1])
         directory.check_owner()
         child = os.fork()
@@ -304,7 +304,7 @@ def test_a_forked_child_may_not_use_the_engine_and_cannot_release_it(tmp_path, r
 def test_a_child_that_outlives_its_parent_does_not_keep_the_lock(tmp_path, start_python):
     script = """
         import os, sys
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         directory = Directory.acquire(sys.argv[1])
         ready_r, ready_w = os.pipe()
         if os.fork() == 0:
@@ -329,7 +329,7 @@ def test_a_child_that_outlives_its_parent_does_not_keep_the_lock(tmp_path, start
 def test_a_child_may_open_a_directory_of_its_own(tmp_path, run_python):
     script = """
         import os, sys
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         Directory.acquire(sys.argv[1] + "/parent")
         child = os.fork()
         if child == 0:
@@ -357,7 +357,7 @@ def test_on_windows_a_directory_says_that_it_is_unsupported(run_python):
         sys.modules["fcntl"] = None
         from fusee.base.errors import DirectoryRefused
         from fusee.io import calibration, clock, submitter, threads
-        from fusee.io.directory import Directory
+        from fusee.io.disk.directory import Directory
         from fusee.io.disk_check import check_disk
         for attempt in (Directory.acquire, check_disk):
             try:

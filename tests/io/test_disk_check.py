@@ -11,10 +11,10 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
+from fusee.io.disk.mounts import Disk, Mount
+from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.disk_check import DiskReport, check_disk, render
 from fusee.io.measure import Rate, Timing
-from fusee.io.methods import Method, candidate_methods
-from fusee.io.mounts import Disk, Mount
 
 NVME = DiskReport(
     directory="/nvme/fusee",

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import pytest
 
-from fusee.io.doorway import Doorway
+from fusee.io.net.listener import Doorway
 from tests.support.aio import in_loop
 
 

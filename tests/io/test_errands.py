@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import threading
 
-from fusee.io.errands import Errands
-from fusee.io.surroundings import Surroundings
-from fusee.io.upkeep import Upkeep
-from fusee.io.wakeup import wake_loop
+from fusee.io.host.environment import Surroundings
+from fusee.io.host.serial_executor import Errands
+from fusee.io.host.wakeup import wake_loop
+from fusee.io.wal.maintenance import Upkeep
 from tests.embed.test_few_threads import no_more_threads
 from tests.support.aio import in_loop, spin, until
 from tests.support.members import MemberLog, member_device

@@ -13,8 +13,8 @@ from threading import Thread
 import pytest
 
 from fusee.base.limits import BLOCK_SIZE, KIB, MIB
-from fusee.io.file_device import FileDevice
-from fusee.io.methods import Method, candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.log.device import NotBegun
 from tests.support.descriptors import no_descriptors_left
 
@@ -296,8 +296,8 @@ def test_an_ordinary_user_writes_too(run_python):
     script = """
         import os, sys
         from pathlib import Path
-        from fusee.io.file_device import FileDevice
-        from fusee.io.methods import Method
+        from fusee.io.disk.file_device import FileDevice
+        from fusee.io.disk.write_methods import Method
         os.setgid(65534)
         os.setuid(65534)
         for method in (Method.DIRECT, Method.BUFFERED):

@@ -17,7 +17,7 @@ from fusee.base.errors import (
     StorageFull,
 )
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-from fusee.io.file_log import FileLog
+from fusee.io.wal.standalone import FileLog
 from fusee.log.frame import frame_bytes
 from fusee.log.segment import segment_name, spare_name
 from fusee.log.superblock import COPY_DISTANCE, Checkpoint

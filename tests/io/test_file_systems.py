@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.io.file_systems import durability_warning
-from fusee.io.mounts import UNKNOWN_MOUNT, parse_mountinfo
+from fusee.io.disk.file_systems import durability_warning
+from fusee.io.disk.mounts import UNKNOWN_MOUNT, parse_mountinfo
 
 LAYERS = "rw,lowerdir=/l,upperdir=/u,workdir=/w"
 

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.founding import Founded, found_group, new_member
-from fusee.io.log_files import format_directory
+from fusee.io.wal.bootstrap import Founded, found_group, new_member
+from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Checkpoint
 from tests.support.logs import INCARNATION, filled, open_log
 from tests.support.members import MEMBERS, MemberLog

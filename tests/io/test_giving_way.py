@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.io.giving_way import GivingWay
+from fusee.io.host.gil import GivingWay
 
 
 class Neighbours:

@@ -11,9 +11,9 @@ import pytest
 
 from fusee.base.checksum import hash128
 from fusee.base.errors import DirectoryRefused, EngineStopped
-from fusee.io.clock import SystemClock
-from fusee.io.member import MemberBarred, open_member
-from fusee.io.submitter import Submitter
+from fusee.io.disk.submitter import Submitter
+from fusee.io.host.clock import SystemClock
+from fusee.io.wal.replica_open import MemberBarred, open_member
 from fusee.log.superblock import COPY_DISTANCE, Unknown
 from fusee.vr.ready import Install, ReadLog, Save, Write
 from tests.support.logs import SMALL, filled, open_log

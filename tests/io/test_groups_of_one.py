@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
 from fusee.vr.state import Limits, Timing
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog

@@ -10,10 +10,10 @@ from random import Random
 import pytest
 
 from fusee.base.limits import CALLS_HEARD_BYTES_MAX, PAYLOAD_BYTES_MAX, PEER_QUEUE_BYTES_MAX
-from fusee.io.lines import Lines
-from fusee.io.peers import Peers
-from fusee.io.tls import Tls
-from fusee.io.wakeup import wake_loop
+from fusee.io.host.wakeup import wake_loop
+from fusee.io.net.peers import Peers
+from fusee.io.net.rpc import Lines
+from fusee.io.net.tls import Tls
 from fusee.vr.messages import ExitView
 from fusee.wire.frame import FrameKind, encode_frame
 from fusee.wire.hello import Purpose
@@ -194,7 +194,7 @@ def test_an_application_that_takes_nothing_makes_neither_side_keep_more_than_the
     tls = {"a": None, "b": None}
     if is_secured:
         pytest.importorskip("cryptography", reason="cryptography is not for this platform")
-        from fusee.io.dev_certificates import Authority
+        from fusee.io.net.dev_certificates import Authority
 
         authority = Authority("orders")
         authority.write(tmp_path)

@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost
-from fusee.io.file_log import LogTrimmed
+from fusee.io.wal.standalone import LogTrimmed
 from fusee.log.superblock import Checkpoint
 from tests.support.logs import Opened, filled, open_log
 from tests.support.ram_device import RamDevice

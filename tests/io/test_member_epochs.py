@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.io.founding import Founded, new_learner
-from fusee.io.log_files import format_directory
+from fusee.io.wal.bootstrap import Founded, new_learner
+from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Role
 from fusee.vr.ready import Save
+from fusee.vr.reconfig.members import GUESTS_FROM, Table, is_replaced
 from fusee.vr.state import Limits, Timing
-from fusee.vr.table import GUESTS_FROM, Table, is_replaced
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog, member_device
 from tests.support.ram_device import RamDevice

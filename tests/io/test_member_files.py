@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.io.clock import SystemClock
-from fusee.io.file_device import FileDevice
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
-from fusee.io.member import open_member
-from fusee.io.methods import candidate_methods
-from fusee.io.submitter import Submitter
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.clock import SystemClock
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
+from fusee.io.wal.replica_open import open_member
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, Install, Save, Write
 from tests.support.logs import GROUP, SMALL

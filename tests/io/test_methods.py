@@ -12,7 +12,7 @@ import asyncio, os, sys
 vars(os).pop("RWF_DSYNC", None)
 
 import fusee
-from fusee.io.methods import Method, open_flags
+from fusee.io.disk.write_methods import Method, open_flags
 
 @fusee.workflow
 async def greet(ctx: fusee.Context) -> str:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from fusee.io.mounts import Disk, disk_at, find_mount, mount_of, parse_mountinfo
+from fusee.io.disk.mounts import Disk, disk_at, find_mount, mount_of, parse_mountinfo
 
 MOUNTINFO = r"""
 22 27 0:21 / /proc rw,relatime - proc proc rw

@@ -9,13 +9,13 @@ import pytest
 from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.io.log_files import NewGroup
-from fusee.io.new_directory import UNFINISHED, create_directory
-from fusee.io.new_log import write_log
-from fusee.io.remains import read_whole
+from fusee.io.disk.new_directory import UNFINISHED, create_directory
+from fusee.io.wal.clone import write_log
+from fusee.io.wal.files import NewGroup
+from fusee.io.wal.read_only import read_whole
 from fusee.log.batch import BatchKind, build_batch, sections
 from fusee.log.superblock import Origin
-from fusee.node.offline import closed_directory
+from fusee.offline.directory import closed_directory
 from fusee.record.group import decode_section, encode_group, encode_section
 from tests.support.children import run
 from tests.support.logs import GROUP, open_log

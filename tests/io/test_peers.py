@@ -13,11 +13,11 @@ import pytest
 from cluster.local.ports import free_ports
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
-from fusee.io.lines import Lines
-from fusee.io.peers import Peers
-from fusee.io.wakeup import wake_loop
+from fusee.io.host.wakeup import wake_loop
+from fusee.io.net.peers import Peers
+from fusee.io.net.rpc import Lines
 from fusee.vr.messages import Batches, ExitView
-from fusee.vr.table import GUESTS_FROM, Table
+from fusee.vr.reconfig.members import GUESTS_FROM, Table
 from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
 from fusee.wire.hello import STRANGERS_FROM, Purpose, Refusal
 from fusee.wire.session import Session

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.limits import BLOCK_SIZE, MIB
-from fusee.io.read_ahead import ReadAhead
-from fusee.log.window import READ_BYTES, read_blocks
+from fusee.io.disk.read_ahead import ReadAhead
+from fusee.log.recovery.read_window import READ_BYTES, read_blocks
 from tests.support.threads import NewThreads
 
 SIZES = {"short": 3 * BLOCK_SIZE, "long": 5 * MIB}

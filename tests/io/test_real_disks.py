@@ -12,12 +12,12 @@ import pytest
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-from fusee.io.calibration import CALIBRATION_FILE, calibrate, encode
-from fusee.io.directory import Directory
+from fusee.io.disk.calibration import CALIBRATION_FILE, calibrate, encode
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.disk_check import check_disk, render
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import is_storage_low
-from fusee.io.methods import candidate_methods
+from fusee.io.wal.files import is_storage_low
 from fusee.log.device import NoSpace
 from fusee.store.stores import StoreFiles
 from tests.support.devices import open_device

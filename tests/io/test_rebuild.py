@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from fusee.base.errors import DirectoryRefused, StorageFull
-from fusee.io.member import MemberBarred
+from fusee.io.wal.replica_open import MemberBarred
 from fusee.log.batch import build_batch
 from fusee.log.device import NoSpace
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind

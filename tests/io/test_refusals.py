@@ -8,9 +8,9 @@ from contextlib import suppress
 
 import pytest
 
-from fusee.io.dev_certificates import Authority
-from fusee.io.refusals import HOSTS_MAX, Refusals
-from fusee.io.tls import Tls
+from fusee.io.net.dev_certificates import Authority
+from fusee.io.net.refusal_counter import HOSTS_MAX, Refusals
+from fusee.io.net.tls import Tls
 from tests.io.test_peers import group
 from tests.support.aio import in_loop, spin
 from tests.wire.groups import replica

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.remains import Remains, read_remains, read_whole
+from fusee.io.wal.read_only import Remains, read_remains, read_whole
 from fusee.log.superblock import Checkpoint
 from fusee.vr.messages import NOTHING
 from tests.support.logs import filled

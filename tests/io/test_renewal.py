@@ -13,13 +13,13 @@ import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
-from fusee.admin.asked import Trouble
-from fusee.admin.caller import NoAnswer, ask
-from fusee.io.dev_certificates import Authority
-from fusee.io.tls import Tls
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.replies import Trouble
+from fusee.io.net.dev_certificates import Authority
+from fusee.io.net.tls import Tls
+from fusee.wire.admin_messages import AskStanding
 from fusee.wire.frame import FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
-from fusee.wire.operators import AskStanding
 from tests.io.test_peers import group
 from tests.io.test_tls import DAY_S
 from tests.support.aio import in_loop, spin, until

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.founding import Founded
-from fusee.io.log_files import load_superblock
-from fusee.io.reservation import (
+from fusee.io.wal.bootstrap import Founded
+from fusee.io.wal.files import load_superblock
+from fusee.io.wal.reservation import (
     FILE,
     Reservation,
     found_member,

@@ -6,7 +6,7 @@ import asyncio
 from contextvars import copy_context
 from typing import Any
 
-from fusee.io.shell import Shell, enter, leave
+from fusee.executor.eager_task import Shell, enter, leave
 from tests.support.aio import in_loop, spin
 
 Ends = list[tuple[Any, BaseException | None]]

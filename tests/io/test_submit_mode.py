@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.io.submit_mode import (
+from fusee.io.disk.submit_mode import (
     FAST_WRITES_PROVE,
     FLUSH_NS_INLINE_MAX,
     THREAD_NS,

@@ -9,12 +9,12 @@ from queue import SimpleQueue
 
 import pytest
 
-from fusee.io.clock import SystemClock
-from fusee.io.file_device import FileDevice
-from fusee.io.methods import candidate_methods
-from fusee.io.submit_mode import WRITE_NS_INLINE_MAX
-from fusee.io.submitter import Submitter
-from fusee.io.wakeup import wake_loop
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.submit_mode import WRITE_NS_INLINE_MAX
+from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.clock import SystemClock
+from fusee.io.host.wakeup import wake_loop
 from tests.support.threads import NewThreads
 
 FAST_NS, SLOW_NS = 85_000, 1_000_000

@@ -10,7 +10,7 @@ from queue import SimpleQueue
 
 import pytest
 
-from fusee.io.threads import StepThreads
+from fusee.io.host.thread_pool import StepThreads
 from tests.support.threads import NewThreads
 
 PLACE = contextvars.ContextVar("PLACE", default="outside")
@@ -253,7 +253,7 @@ def test_an_idle_thread_keeps_nothing_of_a_step_alive(owner):
 def test_a_stuck_step_does_not_keep_the_process_alive(run_python):
     script = """
         import contextvars, threading
-        from fusee.io.threads import StepThreads
+        from fusee.io.host.thread_pool import StepThreads
         begun = threading.Event()
         def stuck():
             begun.set()

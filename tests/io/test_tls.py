@@ -16,10 +16,10 @@ import pytest
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
 from fusee.base.limits import HANDSHAKES_MAX
-from fusee.io.dev_certificates import Authority
-from fusee.io.renewal import LATER_S
-from fusee.io.tls import Tls, TlsFiles, TlsRefused
-from fusee.vr.table import Table
+from fusee.io.net.cert_rotation import LATER_S
+from fusee.io.net.dev_certificates import Authority
+from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
+from fusee.vr.reconfig.members import Table
 from tests.io.test_peers import Replica, group, view
 from tests.support.aio import in_loop, in_loop_ahead, run_on, until
 from tests.wire.groups import members, replica

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from fusee import Cluster
-from fusee.io.tls import Tls, TlsFiles, TlsRefused, _shake_hands
+from fusee.io.net.tls import Tls, TlsFiles, TlsRefused, _shake_hands
 from tests.io.test_peers import group
 from tests.support.aio import in_loop, until
 from tests.wire.groups import replica

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import socket
 
-from fusee.io.visits import Visit
+from fusee.io.net.admin_connection import Visit
+from fusee.wire.admin_messages import AskStanding, No, encode
 from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
-from fusee.wire.operators import AskStanding, No, encode
 from tests.support.aio import in_loop, until
 from tests.support.desks import GivenDesk
 

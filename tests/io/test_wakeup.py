@@ -7,7 +7,7 @@ from threading import Thread
 
 import pytest
 
-from fusee.io.wakeup import Wakeup, wake_loop
+from fusee.io.host.wakeup import Wakeup, wake_loop
 
 
 def test_many_rings_before_an_answer_wake_once(owner):

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from fusee.base.errors import AcknowledgedDataLost, EngineError
 from fusee.log.batch import Batch
 from fusee.log.boot import SEQ_GAP
-from fusee.log.ending import EndClass
 from fusee.log.frame import encode_frame_into, frame_bytes
+from fusee.log.recovery.log_end import EndClass
 from fusee.log.superblock import Checkpoint
 from tests.support.logs import Opened, next_batch, open_log
 from tests.support.ram_device import PowerLost, RamDevice

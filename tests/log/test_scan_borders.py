@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from fusee.base.limits import UNIT_SIZE
-from fusee.log.ending import EndClass
+from fusee.log.recovery.log_end import EndClass
 from fusee.log.segment import DATA_START, segment_name
 from tests.support.damage import Written, expect
 from tests.support.logs import SMALL, open_log

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
-from fusee.log.ending import EndClass
-from fusee.log.scan import LogScan
+from fusee.log.recovery.log_end import EndClass
+from fusee.log.recovery.read_window import Window, read_blocks
+from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_name
-from fusee.log.window import Window, read_blocks
 from tests.support.logs import Opened, open_log
 from tests.support.ram_device import RamDevice
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.base.limits import BLOCK_SIZE
-from fusee.log.ending import EndClass
+from fusee.log.recovery.log_end import EndClass
 from tests.support.damage import TAG_PLACE, Written, expect, put_frame, second_in_flight
 
 

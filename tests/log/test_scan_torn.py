@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-from fusee.log.ending import EndClass
+from fusee.log.recovery.log_end import EndClass
 from fusee.log.superblock import Checkpoint
 from tests.support.damage import Written, expect, put_frame
 from tests.support.logs import open_log

@@ -6,8 +6,8 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
-from fusee.log.damage import Evidence, Finding, end_class
-from fusee.log.ending import EndClass, Place
+from fusee.log.recovery.damage import Evidence, Finding, end_class
+from fusee.log.recovery.log_end import EndClass, Place
 from fusee.log.superblock import BatchId
 from tests.support.damage import Written, expect
 from tests.support.logs import open_log

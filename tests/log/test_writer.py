@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fusee.log.segment import DATA_START, make_header, segment_name, spare_name
+from fusee.log.standalone_writer import LogWriter
 from fusee.log.superblock import Checkpoint
-from fusee.log.writer import LogWriter
 from tests.support.logs import SMALL, open_log
 from tests.support.ram_device import RamDevice
 

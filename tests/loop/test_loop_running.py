@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.loop.running import RunningLoop
+from fusee.loop.current_loop import RunningLoop
 from tests.support.aio import in_loop
 from tests.support.loop_host import Run
 

@@ -11,10 +11,10 @@ from contextlib import suppress
 import pytest
 
 from fusee import Context, Engine, FuseeError, Retry, workflow
-from fusee.admin.health_pages import page_of
+from fusee.admin.health.pages import page_of
 from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
 from fusee.engine.meter import SAMPLES_MAX
-from fusee.store.finder import Finder
+from fusee.store.search.executor import Finder
 from sim.scenarios.role_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop

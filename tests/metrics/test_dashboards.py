@@ -21,7 +21,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Context, RetriesExhausted, Retry, workflow
-from fusee.io.dev_certificates import Authority
+from fusee.io.net.dev_certificates import Authority
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
 from tests.support.probes import ask

@@ -12,9 +12,9 @@ from itertools import count, permutations
 
 from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import ShardId
-from fusee.engine.commitlog import Leading
-from fusee.node.news import News
-from fusee.node.seat import Seat
+from fusee.engine.commit_log import Leading
+from fusee.node.channel import News
+from fusee.node.replicated_commit_log import Seat
 from fusee.vr.state import Timing
 from sim.protocol.disk import MemberDisk
 from sim.protocol.short_path import CheckedNode

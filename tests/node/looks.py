@@ -6,12 +6,12 @@ import asyncio
 
 from msgspec.structs import replace
 
-from fusee.admin.group_view import GroupView
-from fusee.admin.health import Stage, Vitals
-from fusee.admin.judgement import judge
-from fusee.node.handover_line import HandoverLine
-from fusee.node.member_desk import MemberDesk
-from fusee.wire.operators import AskStanding, Standing
+from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.group_view import GroupView
+from fusee.node.admin.handler import MemberDesk
+from fusee.node.admin.handover import HandoverLine
+from fusee.wire.admin_messages import AskStanding, Standing
 from tests.node.groups import Group
 from tests.support.standings import heard
 from tests.wire.groups import replica

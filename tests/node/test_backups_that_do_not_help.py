@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.admin.candidates import candidates_of, loss_of
-from fusee.admin.judgement import judge
-from fusee.wire.operators import PeerStanding
+from fusee.admin.status.candidates import candidates_of, loss_of
+from fusee.admin.status.evaluate import judge
+from fusee.wire.admin_messages import PeerStanding
 from tests.node.groups import Group
 from tests.node.looks import look
 from tests.support.standings import heard, standing

@@ -8,16 +8,16 @@ import errno
 import msgspec
 import pytest
 
-from fusee.admin.asked import Heard, Trouble, Unheard
-from fusee.admin.founding_plan import CannotFound, carry_out, plan_abort, plan_founding
+from fusee.admin.plans.init import CannotFound, carry_out, plan_abort, plan_founding
+from fusee.admin.status.replies import Heard, Trouble, Unheard
 from fusee.base.errors import DirectoryRefused
-from fusee.io.log_files import load_superblock
-from fusee.io.member import open_member
-from fusee.io.surroundings import Surroundings
+from fusee.io.host.environment import Surroundings
+from fusee.io.wal.files import load_superblock
+from fusee.io.wal.replica_open import open_member
 from fusee.log import superblock as sb
 from fusee.log.superblock import BatchId
-from fusee.node.blank_node import BlankNode, Naming
-from fusee.wire.operators import (
+from fusee.node.admin.bootstrap import BlankNode, Naming
+from fusee.wire.admin_messages import (
     AskStanding,
     Found,
     Founded,

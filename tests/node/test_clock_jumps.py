@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.node.engine_log import EngineLog
+from fusee.node.commit_log_base import EngineLog
 
 YEAR_US = 365 * 86_400 * 1_000_000
 

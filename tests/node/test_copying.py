@@ -14,18 +14,18 @@ from fusee import Engine
 from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BLOCK_SIZE, MIB, SEGMENT_SIZE_FIRST, SHARD_COUNT
-from fusee.io.file_device import FileDevice
-from fusee.io.methods import candidate_methods
-from fusee.io.remains import WholeLog, read_remains, read_whole
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.read_only import WholeLog, read_remains, read_whole
 from fusee.log.batch import Batch, BatchKind, build_batch
 from fusee.log.segment import segment_name
 from fusee.log.superblock import Checkpoint, Origin
-from fusee.node.copying import copy_directory, copy_store, cover
-from fusee.node.offline import closed_directory
-from fusee.node.offline_runs import read_runs
-from fusee.store.export import checkpoint_at
-from fusee.store.opening import open_database
-from fusee.store.places import FILE, FilePlace
+from fusee.offline.clone import copy_directory, copy_store, cover
+from fusee.offline.directory import closed_directory
+from fusee.offline.runs import read_runs
+from fusee.store.checkpoint.export import checkpoint_at
+from fusee.store.location import FILE, FilePlace
+from fusee.store.validation import open_database
 from fusee.vr.ready import Write
 from tests.node.test_offline import echo, fill
 from tests.node.test_offline_runs import damage, ids

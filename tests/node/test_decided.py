@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.limits import DECIDED_BATCHES_MAX
-from fusee.node.decided import READERS_MAX, DecidedBatches
+from fusee.node.batch_cache import READERS_MAX, DecidedBatches
 from tests.support.logs import next_batch
 
 

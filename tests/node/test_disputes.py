@@ -6,10 +6,10 @@ import asyncio
 
 from msgspec.structs import replace
 
-from fusee.node.handover_line import HandoverLine
-from fusee.node.member_desk import MemberDesk
-from fusee.vr.store_duties import Made
-from fusee.wire.operators import AskStanding
+from fusee.node.admin.handler import MemberDesk
+from fusee.node.admin.handover import HandoverLine
+from fusee.vr.checkpoint.store_duties import Made
+from fusee.wire.admin_messages import AskStanding
 from sim.protocol.store import checkpoint_at
 from tests.node.groups import Desk, Group
 from tests.support.aio import in_loop

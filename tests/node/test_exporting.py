@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import Ordinal
 from fusee.base.limits import MIB
-from fusee.engine.run import Finished
+from fusee.engine.run_state import Finished
 from fusee.log.superblock import Origin
-from fusee.node.copying import copy_store
-from fusee.node.exporting import choose, export_sample
+from fusee.offline.clone import copy_store
+from fusee.offline.export import choose, export_sample
 from fusee.record.kinds import SignalReceived, Status
-from fusee.store.opening import open_database
-from fusee.store.places import MemoryPlace
+from fusee.store.location import MemoryPlace
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, SHARD_COUNT, RunLog
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from random import Random
 import msgspec
 
 from fusee.vr import messages
-from fusee.wire import operators
+from fusee.wire import admin_messages
 from fusee.wire.frame import FrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.session import Session, message_frame
@@ -26,7 +26,7 @@ def streams(slot: int, view: int) -> list[bytes]:
     callers = [replica(name, group=OTHER) for name in "abc"]
     callers += [replica(name, life=7) for name in "abc"]
     operator = encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
-    question = operators.encode(operators.HandOver(OTHER, view, (slot + 1) % 3))
+    question = admin_messages.encode(admin_messages.HandOver(OTHER, view, (slot + 1) % 3))
     return [
         leave,
         operator + encode_frame(FrameKind.REQUEST, question),

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import EngineStopped
-from fusee.engine.commitlog import Following, Leading, Pressure, Stopped
+from fusee.engine.commit_log import Following, Leading, Pressure, Stopped
+from fusee.vr.checkpoint.store_duties import Ruined
 from fusee.vr.messages import ExitView, Prepare
 from fusee.vr.ready import Save, Write
 from fusee.vr.state import Timing
 from fusee.vr.status import Cause
-from fusee.vr.store_duties import Ruined
 from tests.node.groups import MS, Group
 
 

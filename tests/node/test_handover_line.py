@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.node.handover_line import HandoverLine
+from fusee.node.admin.handover import HandoverLine
 from tests.node.groups import Group
 from tests.support.aio import in_loop
 

@@ -7,13 +7,13 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.asked import Heard
-from fusee.admin.caller import ask
-from fusee.admin.failover import outcome_of
-from fusee.admin.group_view import State
-from fusee.admin.judgement import judge
+from fusee.admin.plans.failover import outcome_of
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.group_view import State
+from fusee.admin.status.poll import ask
+from fusee.admin.status.replies import Heard
 from fusee.vr.status import Condition
-from fusee.wire.operators import (
+from fusee.wire.admin_messages import (
     AskHistory,
     AskStanding,
     Begun,

@@ -8,18 +8,18 @@ from random import Random
 import pytest
 
 from fusee.base.errors import EngineStopped
-from fusee.io.calibration import calibrate
-from fusee.io.file_device import FileDevice
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
-from fusee.io.surroundings import Surroundings
-from fusee.io.wakeup import wake_loop
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.host.environment import Surroundings
+from fusee.io.host.wakeup import wake_loop
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
 from fusee.log.batch import sections
 from fusee.log.segment import SegmentSizes
-from fusee.node.member_log import MemberLog
+from fusee.node.replica_log_driver import MemberLog
 from fusee.record.group import decode_section, encode_group
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from tests.support.aio import in_loop
 from tests.support.node_threads import group, primary
 from tests.wire.groups import GROUP, members

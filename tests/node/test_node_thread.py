@@ -9,9 +9,9 @@ import threading
 
 import pytest
 
-from fusee.engine.commitlog import Following, Leading, Stopped
-from fusee.io.clock import SystemClock
-from fusee.io.surroundings import Surroundings
+from fusee.engine.commit_log import Following, Leading, Stopped
+from fusee.io.host.clock import SystemClock
+from fusee.io.host.environment import Surroundings
 from tests.embed.test_few_threads import no_more_threads
 from tests.support.aio import in_loop
 from tests.support.node_threads import SHARD, Member, group, primary

@@ -8,12 +8,12 @@ import pytest
 
 from fusee import Context, Engine, workflow
 from fusee.base.errors import DirectoryRefused
-from fusee.io.directory import Directory
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import NewGroup, format_directory
-from fusee.io.methods import candidate_methods
-from fusee.node.offline import NoFuseeDirectory
-from fusee.node.offline_runs import read_runs
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.files import NewGroup, format_directory
+from fusee.offline.directory import NoFuseeDirectory
+from fusee.offline.runs import read_runs
 
 
 @workflow

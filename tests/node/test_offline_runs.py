@@ -12,13 +12,13 @@ import pytest
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, RunStoreDamaged
 from fusee.base.limits import KIB, LOG_KEPT_BYTES, PAYLOAD_BYTES_MAX, SEGMENT_SIZE_FIRST
-from fusee.engine.views import describe, journal
-from fusee.io.directory import Directory
-from fusee.io.log_files import read_copies
+from fusee.engine.describe import describe, journal
+from fusee.io.disk.directory import Directory
+from fusee.io.wal.files import read_copies
 from fusee.log.segment import segment_name
-from fusee.node.offline import DirectoryChanged, look_at
-from fusee.node.offline_runs import OfflineDirectory, read_runs
-from fusee.store.places import FILE
+from fusee.offline.directory import DirectoryChanged, look_at
+from fusee.offline.runs import OfflineDirectory, read_runs
+from fusee.store.location import FILE
 from tests.node.test_offline import echo, fill
 from tests.support.aio import in_loop
 from tests.support.trimmed import files_of, killed, trim
@@ -26,7 +26,7 @@ from tests.support.trimmed import files_of, killed, trim
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from fusee.node.offline_runs import OfflineRuns
+    from fusee.offline.runs import OfflineRuns
 
 go = Signal[int]("go")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.node.passing import HUNG_NS
+from fusee.node.handover_policy import HUNG_NS
 from tests.node.groups import MS, Desk, Group
 
 

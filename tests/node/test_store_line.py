@@ -7,9 +7,8 @@ import pytest
 from fusee.base.checksum import hash128
 from fusee.log.batch import BatchKind
 from fusee.log.superblock import Checkpoint
-from fusee.node.store_line import StoreLine
-from fusee.vr.state import Limits
-from fusee.vr.store_duties import (
+from fusee.node.checkpoint_worker import StoreLine
+from fusee.vr.checkpoint.store_duties import (
     Build,
     Collect,
     Made,
@@ -19,6 +18,7 @@ from fusee.vr.store_duties import (
     StageChunk,
     Use,
 )
+from fusee.vr.state import Limits
 from sim.protocol.store import MemberStore, checkpoint_at
 from tests.node.groups import DISK_NS, Desk, Group
 

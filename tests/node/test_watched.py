@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from fusee.node.watched import Watched
-from fusee.vr import epochs
+from fusee.node.status import Watched
+from fusee.vr.reconfig import epochs
 from fusee.vr.status import Condition
 from sim import scenarios
 from tests.node.groups import Times

@@ -26,7 +26,7 @@ from pathlib import Path
 from random import Random
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.methods import Method
+from fusee.io.disk.write_methods import Method
 from tests.real.capabilities import found, why_not
 from tests.real.fuse.mounted import MountedServer
 from tests.real.fuse.recorder import IMAGE, Entry, read_record

@@ -11,11 +11,11 @@ from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import read_copies
-from fusee.io.methods import candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
-from fusee.log.scan import LogScan
+from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import segment_name
 from fusee.record.kinds import Status
 from tests.support.facts import Facts

@@ -11,9 +11,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from fusee.io.calibration import FORMAT, Calibration, encode, identify_disk
-from fusee.io.directory import make_directory
-from fusee.io.methods import Method
+from fusee.io.disk.calibration import FORMAT, Calibration, encode, identify_disk
+from fusee.io.disk.directory import make_directory
+from fusee.io.disk.write_methods import Method
 from tests.real.helpers import Hangs
 from tests.real.judge import Line, lines_of
 from tests.real.nursery import Nursery

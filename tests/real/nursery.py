@@ -77,7 +77,7 @@ def _has_ended(pid: int) -> bool:
 
 def main() -> None:
     # Everything that children need, also what an engine imports when it opens.
-    import fusee.admin.server  # noqa: F401
+    import fusee.admin.socket.server  # noqa: F401
     import tests.real.victim  # noqa: F401
 
     for line in sys.stdin:

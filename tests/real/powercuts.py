@@ -25,8 +25,8 @@ from random import Random
 from typing import Any
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.calibration import calibrate
-from fusee.io.methods import Method
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.write_methods import Method
 from tests.real.capabilities import why_not
 from tests.real.fuse.content import Loss
 from tests.real.fuse.mounted import MountedServer

@@ -36,7 +36,7 @@ from queue import SimpleQueue
 from typing import Any, TypeVar
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.methods import Method
+from fusee.io.disk.write_methods import Method
 from tests.real.capabilities import why_not
 from tests.real.judge import Judge, facts_on_disk
 from tests.real.lives import INLINE_NS, THREAD_NS, Bench, Life, calibrate_as

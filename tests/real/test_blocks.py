@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from fusee.io.methods import Method
+from fusee.io.disk.write_methods import Method
 from tests.real import blocks
 from tests.real.blocks import Trace, copy_sparse, record, replay, subset
 from tests.real.capabilities import needs

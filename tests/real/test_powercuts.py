@@ -10,7 +10,7 @@ import os
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.methods import Method
+from fusee.io.disk.write_methods import Method
 from fusee.log.segment import DATA_START, segment_name
 from tests.real import powercuts
 from tests.real.capabilities import needs

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.io.methods import Method
+from fusee.io.disk.write_methods import Method
 from tests.real import ace, syscalls
 from tests.real.capabilities import needs
 from tests.real.syscalls import SAMPLE, SETUPS, Place, Report, Work, run_campaign, run_one, spread

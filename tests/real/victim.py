@@ -16,13 +16,13 @@ from typing import Any
 
 from fusee import Engine, EngineStopped, StorageFull
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.embed.assembly import Assembly, abandon, assemble_directory, assemble_on
-from fusee.embed.programs import Registry
-from fusee.io.directory import Directory
-from fusee.io.file_device import FileDevice
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.backends.standalone import Assembly, abandon, assemble_directory, assemble_on
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.current import current_step
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from tests.real import load, sequences
 from tests.real.outside import Line

@@ -7,7 +7,7 @@ import pydantic
 import pytest
 
 import fusee
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import Point, refused
 from tests.support.payload_models import BEFORE_SUMMER, Loose, kept
 

@@ -25,8 +25,8 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX, TRACEBACK_BYTES_MAX
-from fusee.record.failure import decode_failure, describe_failure, encode_failure, is_error
-from fusee.record.snapshot import Snapshot
+from fusee.record.failure.encode import decode_failure, describe_failure, encode_failure, is_error
+from fusee.record.failure.snapshot import Snapshot
 
 sys.path.insert(0, str(Path(__file__).parent))
 
@@ -101,7 +101,7 @@ def test_a_class_that_is_not_imported_here_becomes_step_failed():
     data = encode_failure(EXAMPLES["keyword"])
     program = (
         "import sys\n"
-        "from fusee.record.failure import decode_failure, is_error\n"
+        "from fusee.record.failure.encode import decode_failure, is_error\n"
         "exc = decode_failure(sys.stdin.buffer.read())\n"
         "print(type(exc).__name__, exc.type, exc, exc.code, 'errors_of_users' in sys.modules,\n"
         "      is_error(exc, 'errors_of_users.KeywordOnly'),\n"

@@ -21,9 +21,9 @@ from hypothesis import strategies as st
 import fusee
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.record.credentials import is_credential
-from fusee.record.failure import decode_failure, encode_failure, is_error
-from fusee.record.snapshot import Snapshot
+from fusee.record.failure.credentials import is_credential
+from fusee.record.failure.encode import decode_failure, encode_failure, is_error
+from fusee.record.failure.snapshot import Snapshot
 from tests.support import error_fields as app
 from tests.support.failures import raised_by, round_trip
 

@@ -11,7 +11,7 @@ import pytest
 
 from fusee import Engine, workflow
 from fusee.base.errors import EncodeError
-from fusee.record.signature import CallSignature
+from fusee.record.codec.signature import CallSignature
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:

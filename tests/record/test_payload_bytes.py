@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 from decimal import Decimal
 import pydantic
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 
 @dataclass
 class Box:
@@ -45,7 +45,8 @@ def test_sets_give_the_same_bytes_under_every_hash_seed():
 
 def test_neither_pydantic_nor_attrs_is_imported_for_those_who_do_not_use_them():
     program = (
-        "import sys, fusee.record.payload, fusee.record.signature, fusee.record.failure\n"
+        "import sys, fusee.record.codec.payload, fusee.record.codec.signature\n"
+        "import fusee.record.failure.encode\n"
         "print(sorted({'pydantic', 'attr', 'attrs', 'asyncio', 'numpy'} & set(sys.modules)))"
     )
     found = subprocess.run(

@@ -16,8 +16,8 @@ from pydantic import BaseModel, PrivateAttr
 
 from fusee.base.errors import DecodeError, EncodeError
 from fusee.base.format_levels import call_at_level
-from fusee.record.exact import is_same_payload, plain_payload
-from fusee.record.payload import codec_for, register_classes
+from fusee.record.codec.exact import is_same_payload, plain_payload
+from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import Colour, Page, Point, refused
 from tests.support.payload_models import (
     BEFORE_SUMMER,

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DecodeError
-from fusee.record.payload import codec_for, register_classes
+from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import refused, same
 
 numbers = count()

@@ -8,7 +8,7 @@ import pytest
 
 from fusee.base.errors import EncodeError
 from fusee.base.format_levels import call_at_level
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 
 
 @dataclass

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import EncodeError
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import Colour, Mixed, Page
 
 ZONES = st.sampled_from(sorted(available_timezones())).map(ZoneInfo)

@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import DecodeError
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import (
     Car,
     Cat,

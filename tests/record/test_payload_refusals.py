@@ -17,7 +17,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import EncodeError, PayloadTooLarge
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import (
     Cat,
     Dated,

@@ -20,7 +20,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DecodeError
-from fusee.record.payload import codec_for, register_classes
+from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import (
     Aliased,
     Car,

@@ -16,7 +16,7 @@ from pydantic import AliasChoices, AliasPath, BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from fusee.base.errors import DecodeError, EncodeError
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import Colour, Employee, Person, Point, Point3, refused
 from tests.support.payload_models import (
     BEFORE_SUMMER,

@@ -6,7 +6,7 @@ import gc
 import weakref
 
 from fusee import Context, StepFailed, is_error, workflow
-from fusee.record.failure import decode_failure, describe_failure, encode_failure
+from fusee.record.failure.encode import decode_failure, describe_failure, encode_failure
 from tests.support.failures import round_trip
 
 registered = []

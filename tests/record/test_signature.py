@@ -9,8 +9,8 @@ import pydantic
 import pytest
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch, PayloadTooLarge
-from fusee.record.payload import codec_for
-from fusee.record.signature import CallSignature, name_of
+from fusee.record.codec.payload import codec_for
+from fusee.record.codec.signature import CallSignature, name_of
 
 if TYPE_CHECKING:
     from nowhere import Unknown

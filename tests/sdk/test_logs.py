@@ -2,7 +2,7 @@
 
 import logging
 
-from fusee.sdk.logs import logger
+from fusee.base.logging import logger
 
 LOGGER = logger("fusee")
 

@@ -10,7 +10,7 @@ import pytest
 from fusee import SearchKey
 from fusee.base.limits import ATTRIBUTES_MAX
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.sdk.search import check_count
+from fusee.sdk.ops.search import check_count
 
 
 @pytest.mark.parametrize("name", ["status", "Held", "run", "parent", "NOT", "", "a b", "é", "1a"])

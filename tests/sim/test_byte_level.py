@@ -11,11 +11,11 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.file_log import Recovered
+from fusee.io.wal.standalone import Recovered
 from fusee.log.segment import segment_number
-from fusee.testing.device import InFlight, SimDevice
-from fusee.testing.marks import Marks
-from fusee.testing.outcome import Stuck, Verdict
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.device import InFlight, SimDevice
+from fusee.testing.world.outcome import Stuck, Verdict
 from sim.byte.submitter import HeldSubmitter
 from sim.byte.world import Broken, World
 from sim.levels import byte

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import pytest
 from msgspec.structs import replace
 
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory, load_superblock, save_superblock
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory, load_superblock, save_superblock
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId
-from fusee.testing.device import SimDevice
+from fusee.testing.world.device import SimDevice
 from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
 from sim.cluster.snapshots import Snapshot

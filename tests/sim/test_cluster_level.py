@@ -10,8 +10,8 @@ from random import Random
 
 import pytest
 
-from fusee.testing.outcome import Verdict
-from fusee.testing.scheduler import START_US, Scheduler
+from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.scheduler import START_US, Scheduler
 from sim.cluster.loops import ThreadLoop
 from sim.cluster.reigns import Reigns
 from sim.cluster.sockets import PORT, SILENT_US, Network, host_of

@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from fusee.testing.device import PowerLost, SimDevice
-from fusee.testing.disk import Damage, Disk, Landing, land_part
+from fusee.testing.world.device import PowerLost, SimDevice
+from fusee.testing.world.disk import Damage, Disk, Landing, land_part
 
 BLOCK = 4096
 OLD, NEW = b"o" * 2 * BLOCK, b"n" * 2 * BLOCK

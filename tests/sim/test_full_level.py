@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.embed.programs import Registry
-from fusee.io.submit_mode import SubmitMode
+from fusee.io.disk.submit_mode import SubmitMode
 from fusee.log.segment import DATA_START, segment_number
+from fusee.sdk.registry import Registry
 from fusee.testing.checkers.facts import batches_of
 from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.rebuilt import compare, table_of
-from fusee.testing.checkers.unread import misread_signals
+from fusee.testing.checkers.rebuilt_state import compare, table_of
+from fusee.testing.checkers.unread_signals import misread_signals
 from fusee.testing.client import SimEngine
-from fusee.testing.device import SimDevice
-from fusee.testing.outcome import Verdict
-from fusee.testing.world import Watcher, World
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.world import Watcher, World
 from sim.full.happened import HAPPENINGS, happened
 from sim.levels import cluster, full
 from sim.levels.full import Options

@@ -8,9 +8,9 @@ import pytest
 
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, Unknown
-from fusee.testing.outcome import Verdict
+from fusee.testing.world.outcome import Verdict
+from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import NOTHING
-from fusee.vr.store_duties import Made
 from sim.levels import protocol
 from sim.protocol.disk import GROUP, Frame, MemberDisk
 from sim.protocol.oracle import stop_op

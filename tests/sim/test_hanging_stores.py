@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.limits import STORE_BEHIND_S_MAX
-from fusee.embed.housekeeping import DELAY_S
+from fusee.runtime.tick_scheduler import DELAY_S
 from sim.cluster.process import ReplicaProcess
 from sim.scenarios.cluster_play import ClusterPlay
 

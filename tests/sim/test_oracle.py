@@ -7,14 +7,14 @@ from random import Random
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.file_log import FileLog
+from fusee.io.wal.standalone import FileLog
 from fusee.log import superblock as sb
 from fusee.log.segment import segment_name
-from fusee.testing.checkers.recoverable import Forecast, forecast
-from fusee.testing.checkers.reopened import check_opened, check_refused
-from fusee.testing.checkers.written import Written
-from fusee.testing.device import SimDevice
-from fusee.testing.disk import Disk
+from fusee.testing.checkers.recovery_oracle import Forecast, forecast
+from fusee.testing.checkers.reopen_result import check_opened, check_refused
+from fusee.testing.checkers.written_frames import Written
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
 from tests.support.logs import NEW, SMALL, next_batch
 from tests.support.submitters import InlineSubmitter
 

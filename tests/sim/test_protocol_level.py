@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.testing.outcome import Verdict
+from fusee.testing.world.outcome import Verdict
 from sim.levels import group, protocol
 from sim.protocol.plan import draw_plan
 

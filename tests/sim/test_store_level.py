@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.outcome import Verdict
+from fusee.testing.world.outcome import Verdict
 from sim.levels import store
 
 SEEDS = range(25)

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes
-from fusee.store.export import checkpoint_at
-from fusee.testing.plan import Peace
-from fusee.testing.world import Settings
+from fusee.store.checkpoint.export import checkpoint_at
+from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.world import Settings
 from sim.cluster.stores import STORE_POINTS
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.hurt_play import HurtPlay, log_of

@@ -8,8 +8,8 @@ import time
 from dataclasses import dataclass
 from zlib import crc32
 
-from fusee.testing.outcome import SeedOutcome, Verdict
-from fusee.testing.trace import Trace
+from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.trace import Trace
 
 NAME = "tiny"
 FAMILIES = ("torn", "lost", "rot")

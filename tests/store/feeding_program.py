@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 from random import Random
 
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
+from fusee.store.location import FilePlace
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
 BATCHES = 600

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.store.copied import CopiedPlace
-from fusee.store.opening import open_database, read_state
-from fusee.store.places import FILE, FilePlace
+from fusee.store.location import FILE, FilePlace
+from fusee.store.read_only_copy import CopiedPlace
+from fusee.store.validation import open_database, read_state
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
 from tests.support.trimmed import files_of

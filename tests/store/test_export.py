@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.store.export import CHUNK_BYTES, Builder, content_id, read_chunks
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.checkpoint.export import CHUNK_BYTES, Builder, content_id, read_chunks
+from fusee.store.location import FilePlace
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.store.test_laws import logs
 from tests.support.stores import contents

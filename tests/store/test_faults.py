@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.opening import open_database
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
 from sim.store.world import Countdown
 from tests.support.stores import contents

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import BadQuery, EngineError
-from fusee.engine.listing import Wanted
+from fusee.engine.list_types import Wanted
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.group import DESCRIBES, STARTS
 from fusee.record.kinds import Described, Started, Status
@@ -30,10 +30,10 @@ from fusee.search.expressions import (
     Value,
     text_of,
 )
-from fusee.store.finder import Finder
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace, MemoryPlace
+from fusee.store.location import FilePlace, MemoryPlace
 from fusee.store.reader import Reader
+from fusee.store.search.executor import Finder
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, T0, Known, RunLog, request_of
 from tests.support.queries import COMPARE, conditions_of, matches
 

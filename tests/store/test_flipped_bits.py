@@ -12,16 +12,16 @@ import pytest
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.fold import no_pause
-from fusee.engine.run import records_of
-from fusee.engine.table import RunTable
+from fusee.engine.projection.fold import no_pause
+from fusee.engine.run_state import records_of
+from fusee.engine.run_table import RunTable
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.failures import is_damage
-from fusee.store.indexes import INDEXES
-from fusee.store.opening import open_database
+from fusee.store.index_check import INDEXES
 from fusee.store.reader import Reader
-from fusee.store.scrubbing import Scrubbing
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.scrubber import Scrubbing
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
 
 HOUR_US = 3_600_000_000

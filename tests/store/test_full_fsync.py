@@ -10,8 +10,8 @@ from contextlib import closing
 
 import pytest
 
-from fusee.store.opening import open_database
-from fusee.store.places import FILE, FilePlace
+from fusee.store.location import FILE, FilePlace
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
 fcntl = pytest.importorskip("fcntl", reason="Windows has no directories of Fusee")

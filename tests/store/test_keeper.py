@@ -9,14 +9,14 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, Overloaded, RunStoreDamaged, StorageFull
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.keeper import MARK_S, RETRY_S, SAVEPOINT_S, Keeper
-from fusee.store.opening import open_database
-from fusee.store.pace import PACE_S, PACE_S_MAX
+from fusee.store.applier import MARK_S, RETRY_S, SAVEPOINT_S, Keeper
+from fusee.store.lag import PACE_S, PACE_S_MAX
 from fusee.store.reader import Reader
-from fusee.testing.host_loop import HostLoop
-from fusee.testing.scheduler import Scheduler
-from fusee.testing.store_disk import StoreDisk
-from fusee.testing.threads import SimAside
+from fusee.store.validation import open_database
+from fusee.testing.world.host_loop import HostLoop
+from fusee.testing.world.scheduler import Scheduler
+from fusee.testing.world.store_disk import StoreDisk
+from fusee.testing.world.threads import SimAside
 from sim.store.run_log import GROUP_ID, RunLog
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.location import FilePlace
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID
 from tests.store.feeding_program import BATCHES, written_log
 from tests.support.children import begin

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.kinds import Record, Status
-from fusee.store.export import content_id
-from fusee.store.opening import open_database
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.checkpoint.export import content_id
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
 

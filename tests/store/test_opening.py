@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
-from fusee.store.opening import doubt, open_database
-from fusee.store.places import FILE, FilePlace, file_of
+from fusee.store.location import FILE, FilePlace, file_of
 from fusee.store.reader import Reader
 from fusee.store.schema import SCHEMA_VERSION
+from fusee.store.validation import doubt, open_database
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.children import begin
 from tests.support.processes import start_python
@@ -44,7 +44,7 @@ def directory(tmp_path: Path, log: RunLog) -> Path:
 
 READS_BY_URI = """
 import pathlib, sys
-from fusee.store.places import FilePlace
+from fusee.store.location import FilePlace
 
 place = FilePlace(pathlib.Path(sys.argv[1]))
 loaded = set(sys.modules)

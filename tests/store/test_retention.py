@@ -7,12 +7,12 @@ import sqlite3
 import pytest
 
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, MIB
-from fusee.engine.retention import MARK_US_MIN, MORE_US, next_mark_us
+from fusee.engine.projection.retention import MARK_US_MIN, MORE_US, next_mark_us
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.attributes import ROWS_AT_ONCE_MAX
-from fusee.store.opening import open_database
-from fusee.store.places import MemoryPlace
+from fusee.store.location import MemoryPlace
 from fusee.store.reader import Reader
+from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, T0, RunLog, request_of
 
 HOUR_US = 3_600_000_000

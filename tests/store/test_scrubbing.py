@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.fold import no_pause
+from fusee.engine.projection.fold import no_pause
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.opening import open_database
-from fusee.store.scrubbing import BYTES_MAX, LOOK_S, PASS_S, ROWS, Scrubbing
-from fusee.testing.store_disk import StoreDisk
+from fusee.store.scrubber import BYTES_MAX, LOOK_S, PASS_S, ROWS, Scrubbing
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
 
 if TYPE_CHECKING:

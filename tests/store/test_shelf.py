@@ -10,13 +10,13 @@ from fusee.base.checksum import NO_HASH
 from fusee.base.errors import EngineStopped
 from fusee.log.batch import BatchKind
 from fusee.log.superblock import Checkpoint
-from fusee.store.chunks import ChunkFiles
-from fusee.store.export import CHUNK_BYTES, checkpoint_at
-from fusee.store.opening import open_database
-from fusee.store.places import file_of
-from fusee.store.shelf import CHUNKS_MAX, Shelf
+from fusee.store.checkpoint.chunks import ChunkFiles
+from fusee.store.checkpoint.export import CHUNK_BYTES, checkpoint_at
+from fusee.store.checkpoint.transfer import CHUNKS_MAX, Shelf
+from fusee.store.location import file_of
 from fusee.store.stores import StoreFiles
-from fusee.testing.store_disk import StoreDisks
+from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisks
 from fusee.vr.messages import Manifest, encode
 from fusee.wire.session import message_frame
 from sim.store.run_log import GROUP_ID, RunLog
@@ -252,7 +252,7 @@ def test_the_hashes_of_the_largest_store_that_is_given_fit_a_frame() -> None:
 def test_a_store_of_more_chunks_is_not_given(
     donor: Replica, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("fusee.store.shelf.CHUNKS_MAX", 2)
+    monkeypatch.setattr("fusee.store.checkpoint.transfer.CHUNKS_MAX", 2)
     assert donor.shelf.export_chunks(donor.work()) is None
 
     assert donor.shelf.export_chunks(donor.work()) is None

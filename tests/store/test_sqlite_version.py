@@ -8,11 +8,11 @@ from contextlib import closing
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.engine.listing import Wanted
+from fusee.engine.list_types import Wanted
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.finder import Finder
-from fusee.store.opening import open_database
-from fusee.store.places import FILE, FilePlace, MemoryPlace
+from fusee.store.location import FILE, FilePlace, MemoryPlace
+from fusee.store.search.executor import Finder
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
 HAS_STRICT = sqlite3.sqlite_version_info >= (3, 37)

@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.index import Due
-from fusee.engine.table import RunTable
+from fusee.engine.run_index import Due
+from fusee.engine.run_table import RunTable
 from fusee.record.kinds import OpKind, Scheduled, Status
-from fusee.store.opening import open_database
-from fusee.store.places import FILE, FilePlace, MemoryPlace
+from fusee.store.location import FILE, FilePlace, MemoryPlace
 from fusee.store.reader import Reader
 from fusee.store.rows import ENOUGH_BYTES
+from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, T0, RunLog, request_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from fusee.store.places import Place
+    from fusee.store.location import Place
 
 
 @pytest.fixture(params=["file", "memory"])

@@ -12,19 +12,19 @@ from typing import Any, Never
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Engine
-from fusee.admin.caller import ask
-from fusee.embed.assembly import Opening
-from fusee.embed.membership import MemberAssembly, assemble_member
-from fusee.embed.programs import Registry
-from fusee.io.calibration import calibrate
-from fusee.io.file_device import FileDevice
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import NewGroup, format_directory
-from fusee.io.surroundings import Surroundings
+from fusee.admin.status.poll import ask
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.host.environment import Surroundings
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import NewGroup, format_directory
 from fusee.log.superblock import Member
+from fusee.runtime.backends.replicated import MemberAssembly, assemble_member
+from fusee.runtime.backends.standalone import Opening
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.vr.state import Timing
-from fusee.wire.operators import Answer, AskStanding, HandOver, Standing
+from fusee.wire.admin_messages import Answer, AskStanding, HandOver, Standing
 from tests.support.timings import PATIENT
 
 NAMES = ("a", "b", "c")

@@ -8,9 +8,9 @@ from random import Random
 
 import msgspec
 
-from fusee.io.peers import Peers
+from fusee.io.net.peers import Peers
+from fusee.wire.admin_messages import AskStanding, No
 from fusee.wire.hello import Self
-from fusee.wire.operators import AskStanding, No
 from tests.support.owners import Loop
 from tests.support.standings import standing
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from fusee.io.calibration import calibrate
-from fusee.io.file_device import FileDevice
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.file_device import FileDevice
 
 
 def open_device(directory: Path) -> FileDevice:

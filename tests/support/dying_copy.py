@@ -13,10 +13,10 @@ import sys
 from itertools import count
 from pathlib import Path
 
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import NewGroup
-from fusee.io.new_directory import create_directory
-from fusee.io.new_log import write_log
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.new_directory import create_directory
+from fusee.io.wal.clone import write_log
+from fusee.io.wal.files import NewGroup
 from tests.support.logs import next_batch
 
 NEW = NewGroup(b"n" * 16, b"i" * 16)

@@ -6,14 +6,14 @@ import functools
 from collections.abc import Iterable
 from typing import Any
 
-from fusee.embed.assembly import assemble_on
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.io.directory import Directory
-from fusee.io.file_log import FileLog
-from fusee.io.log_files import NewGroup
+from fusee.io.disk.directory import Directory
+from fusee.io.wal.files import NewGroup
+from fusee.io.wal.standalone import FileLog
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.backends.standalone import assemble_on
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice
 from tests.support.ledger import UncheckedService

@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from fusee.embed.pump import Pump
+from fusee.runtime.pump import Pump
 from tests.support.aio import LoopAhead
 
 if TYPE_CHECKING:

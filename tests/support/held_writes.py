@@ -7,11 +7,11 @@ import functools
 from collections.abc import Iterable
 from typing import Any
 
-from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.io.submitter import OnDone, Submitter
+from fusee.io.disk.submitter import OnDone, Submitter
+from fusee.runtime.backends.standalone import Assembly, assemble_on
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice
 from tests.support.engines import formatted

@@ -15,18 +15,18 @@ from pathlib import Path
 
 from fusee.base.addresses import split_address
 from fusee.base.ids import ShardId
-from fusee.engine.commitlog import Leading
-from fusee.io.file_device import FileDevice
-from fusee.io.log_files import load_superblock
-from fusee.io.methods import candidate_methods
-from fusee.io.surroundings import Surroundings
-from fusee.io.wakeup import wake_loop
+from fusee.engine.commit_log import Leading
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.environment import Surroundings
+from fusee.io.host.wakeup import wake_loop
+from fusee.io.wal.files import load_superblock
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Superblock
-from fusee.node.blank_node import Naming, await_founding
-from fusee.node.member_log import MemberLog
+from fusee.node.admin.bootstrap import Naming, await_founding
 from fusee.node.node_thread import NodeThread
-from fusee.node.seat import Seat
+from fusee.node.replica_log_driver import MemberLog
+from fusee.node.replicated_commit_log import Seat
 from fusee.wire.hello import self_of
 from tests.support.timings import PATIENT
 

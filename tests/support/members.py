@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from fusee.io.founding import Founded, new_member
-from fusee.io.log_files import format_directory
-from fusee.io.member import OpenedMember, open_member
+from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.files import format_directory
+from fusee.io.wal.replica_open import OpenedMember, open_member
 from fusee.log.batch import Batch
 from fusee.log.frame import BadFrame, decode_envelope, frame_bytes
 from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_number

@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager
 from functools import partial
 
 from fusee.base.ids import ShardId
-from fusee.engine.commitlog import Leading, Role
-from fusee.io.surroundings import Surroundings
-from fusee.io.wakeup import Wake, wake_loop
+from fusee.engine.commit_log import Leading, Role
+from fusee.io.host.environment import Surroundings
+from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.node.node_thread import NodeThread, OpenedLog
-from fusee.node.seat import Seat
-from fusee.vr.table import Table
+from fusee.node.replicated_commit_log import Seat
+from fusee.vr.reconfig.members import Table
 from tests.support.member_disks import DiskStorage
 from tests.support.timings import PATIENT
 from tests.wire.groups import incarnation, members, replica

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from fusee.base.clock import Clock
 from fusee.base.ids import ShardId, Ticket
-from fusee.engine.commitlog import Stopped
+from fusee.engine.commit_log import Stopped
 from fusee.node.local_node import LocalNode
 from fusee.node.storage import Storage
 from fusee.record.group import CLOSES, STARTS, decode_section, encode_section

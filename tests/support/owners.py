@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from fusee import Engine
 from fusee.admin.messages import OwnerInfo
-from fusee.admin.server import AdminServer
+from fusee.admin.socket.server import AdminServer
 from tests.support import dev_shop as shop
 
 

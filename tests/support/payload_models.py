@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import attrs
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr
 
-from fusee.record.payload import codec_for
+from fusee.record.codec.payload import codec_for
 
 BERLIN = ZoneInfo("Europe/Berlin")
 BEFORE_SUMMER = datetime(2027, 3, 27, 9, tzinfo=BERLIN)

@@ -13,7 +13,7 @@ from typing import Any
 
 import fusee
 from fusee.embed.engine import Engine
-from fusee.engine.run import Run
+from fusee.engine.run_state import Run
 from fusee.sdk.workflow import Workflow
 from tests.support.worlds import Log, World, completed_steps, opened
 

@@ -11,8 +11,8 @@ import types
 from collections import Counter
 
 from fusee.embed.engine import Engine
-from fusee.engine.run import Run
-from fusee.io.attempt import Attempt
+from fusee.engine.run_state import Run
+from fusee.executor.attempt import Attempt
 from fusee.journal.machine import Machine
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.sdk.activation import Activation

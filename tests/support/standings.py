@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from fusee.admin.asked import Heard, Trouble, Unheard
+from fusee.admin.status.replies import Heard, Trouble, Unheard
 from fusee.log.superblock import Member
-from fusee.wire.operators import PeerStanding, Standing, Status
+from fusee.wire.admin_messages import PeerStanding, Standing, Status
 
 GROUP = bytes.fromhex("9f3c71ab4d0e42c5a8b1c6d7e8f90123")
 NOW_US = 1_796_000_000_000_000

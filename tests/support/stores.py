@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.engine.fold import RunRow
-from fusee.store.opening import read_state
+from fusee.engine.projection.fold import RunRow
 from fusee.store.reader import Reader
+from fusee.store.validation import read_state
 
 if TYPE_CHECKING:
     import sqlite3

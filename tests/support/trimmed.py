@@ -7,18 +7,18 @@ import shutil
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
-from fusee.io.file_device import FileDevice
-from fusee.io.file_log import FileLog
-from fusee.io.founding import found_group
-from fusee.io.log_files import read_superblock
-from fusee.io.methods import candidate_methods
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.wal.bootstrap import found_group
+from fusee.io.wal.files import read_superblock
+from fusee.io.wal.standalone import FileLog
 from fusee.log.batch import BatchKind, build_batch
 from fusee.log.segment import SEGMENT_SIZE_FIRST, SegmentSizes
 from fusee.log.superblock import Member
-from fusee.node.founding_store import founding_checkpoint
-from fusee.store.opening import open_database
-from fusee.store.places import FilePlace
+from fusee.node.admin.initial_checkpoint import founding_checkpoint
+from fusee.store.location import FilePlace
 from fusee.store.stores import StoreFiles
+from fusee.store.validation import open_database
 from tests.support.submitters import InlineSubmitter
 
 if TYPE_CHECKING:

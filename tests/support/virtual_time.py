@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee import Engine
 from fusee.base.limits import MIB
-from fusee.embed.assembly import assemble_on
-from fusee.embed.programs import Registry
-from fusee.io.directory import Directory
-from fusee.io.file_device import FileDevice
-from fusee.io.methods import candidate_methods
-from fusee.io.surroundings import Surroundings, run_here
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.environment import Surroundings, run_here
 from fusee.log.segment import SegmentSizes
+from fusee.runtime.backends.standalone import assemble_on
 from fusee.runtime.config import EngineConfig
-from fusee.store.places import FilePlace
+from fusee.sdk.registry import Registry
+from fusee.store.location import FilePlace
 from tests.support.worlds import MORNING_US
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.embed.assembly import Assembly, Wake
+    from fusee.runtime.backends.standalone import Assembly, Wake
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")

@@ -18,12 +18,12 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 from fusee.base.errors import EngineStopped
-from fusee.embed.assembly import Assembly, assemble_on
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
 from fusee.log.segment import SegmentSizes
 from fusee.node.local_node import LocalNode
+from fusee.runtime.backends.standalone import Assembly, assemble_on
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from tests.support.crash_device import CrashDevice, Death, Failure
 from tests.support.facts import facts_of

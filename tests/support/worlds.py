@@ -19,19 +19,19 @@ from fusee.base.checksum import NO_HASH
 from fusee.base.clock import Clock
 from fusee.base.ids import ShardId, Ticket
 from fusee.base.limits import SHARD_COUNT
-from fusee.embed.assembly import SEAL_SLOW_S, Assembly, Wake, _state
 from fusee.embed.engine import Engine
-from fusee.embed.programs import Registry
-from fusee.engine.recovery import Recovery
-from fusee.engine.run import Held, Run
-from fusee.engine.table import RunTable
-from fusee.io.surroundings import Surroundings
+from fusee.engine.projection.recovery import Recovery
+from fusee.engine.run_state import Held, Run
+from fusee.engine.run_table import RunTable
+from fusee.io.host.environment import Surroundings
 from fusee.log.batch import Batch
 from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.record.group import Group, decode_records, decode_section, encode_section
 from fusee.record.kinds import AnyRecord, Completed, Delivered
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Wake, _state
 from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from fusee.vr.ready import Ready
 from fusee.vr.restart import on_recovered, on_view_persisted

@@ -14,7 +14,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.sdk.trace.sampling import Decision, StaticSampler
 
 from fusee import Context, Engine, step, workflow
-from fusee.embed.services import TelemetryService
+from fusee.runtime.service_list import TelemetryService
 from sim.scenarios.role_group import Group
 from tests.support.aio import in_loop, spin, until
 from tests.telemetry.app import go, order

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from fusee.testing import across_seeds
-from fusee.testing.across import seeds_of
+from fusee.testing.seed_runner import seeds_of
 
 ROOT = Path(__file__).parents[2]
 seen: list[int] = []
@@ -147,6 +147,6 @@ def test_the_plugin_brings_nothing_into_a_session_that_does_not_use_it() -> None
         "fusee.base",
         "fusee.base.version",
         "fusee.testing",
-        "fusee.testing.chosen",
+        "fusee.testing.seed_options",
         "fusee.testing.pytest_plugin",
     ]

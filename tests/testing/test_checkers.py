@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from fusee.engine.views import RunRow, RunStatus
+from fusee.engine.describe import RunRow, RunStatus
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
@@ -25,11 +25,11 @@ from fusee.record.kinds import (
     Status,
 )
 from fusee.testing.checkers.chains import broken_chains
-from fusee.testing.checkers.closed import unrecorded
 from fusee.testing.checkers.facts import Facts
 from fusee.testing.checkers.history import Past
-from fusee.testing.checkers.listed import mislisted
+from fusee.testing.checkers.list_results import mislisted
 from fusee.testing.checkers.messages import torn_messages
+from fusee.testing.checkers.orderly_close import unrecorded
 from fusee.testing.checkers.timers import early_timers
 
 CALLED = Scheduled(1, OpKind.STEP, "charge", 0)

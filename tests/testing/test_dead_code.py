@@ -10,8 +10,8 @@ import pytest
 
 from fusee.sdk.step import spec_of
 from fusee.testing import Faults, Simulator
-from fusee.testing.device import PowerLost
-from fusee.testing.plan import Peace
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.fault_plan import Peace
 from tests.testing import unwinding_flows as flows
 from tests.testing.unwinding_flows import both, effect, holds, holds_later, holds_the_time, said
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.testing.host_loop import HostLoop
-from fusee.testing.scheduler import Scheduler
+from fusee.testing.world.host_loop import HostLoop
+from fusee.testing.world.scheduler import Scheduler
 
 
 def test_a_dead_loop_asks_the_world_for_nothing_however_its_coroutines_unwind():

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.embed.programs import Registry
 from fusee.log.segment import SegmentSizes
+from fusee.sdk.registry import Registry
 from fusee.testing import Faults, Simulator
-from fusee.testing.plan import Peace
-from fusee.testing.world import Settings, Stuck, World
+from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.world import Settings, Stuck, World
 
 rounds: Counter[str] = Counter()
 beat = Signal[int]("beat")

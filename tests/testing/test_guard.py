@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, WorkflowFailed, workflow
-from fusee.testing import Faults, NotSimulated, Simulator, dates
+from fusee.testing import Faults, NotSimulated, Simulator, datetime_guard
 
 
 def clock(name: str, owner: Any = time) -> Callable[[], Any]:
@@ -218,7 +218,7 @@ def test_who_reads_the_date_is_told_of_and_gets_the_real_one() -> None:
     read: list[tuple[str, str]] = []
     began = datetime.datetime.now(datetime.UTC)
 
-    with dates.watched(lambda clock, path: read.append((clock, path))):
+    with datetime_guard.watched(lambda clock, path: read.append((clock, path))):
         moments = [Stamp.now(tz=datetime.UTC), Stamp.utcnow().replace(tzinfo=datetime.UTC)]
 
     assert read == [("datetime.now", __file__), ("datetime.utcnow", __file__)]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import gc
 
-from fusee.testing.host_loop import HostLoop
-from fusee.testing.scheduler import Scheduler
+from fusee.testing.world.host_loop import HostLoop
+from fusee.testing.world.scheduler import Scheduler
 
 
 def test_a_coroutine_that_awaits_while_it_unwinds_is_unwound_to_its_end() -> None:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from fusee import Context, workflow
-from fusee.embed.programs import Registry
+from fusee.sdk.registry import Registry
 from fusee.testing.client import SimEngine
-from fusee.testing.process import Process
-from fusee.testing.scheduler import START_US
-from fusee.testing.world import Watcher, World
+from fusee.testing.world.process import Process
+from fusee.testing.world.scheduler import START_US
+from fusee.testing.world.world import Watcher, World
 
 
 @workflow

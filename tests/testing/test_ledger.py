@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.record.failure import encode_failure
+from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import (
     AttemptFailed,
     Closed,

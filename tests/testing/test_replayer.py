@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.node.offline import NoFuseeDirectory
+from fusee.offline.directory import NoFuseeDirectory
 from fusee.testing import Replayer
 from tests.testing import journal_flows
 from tests.testing.journal_flows import chain, unordered, waits

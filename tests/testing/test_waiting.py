@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee.record.kinds import OpKind
-from fusee.testing.checkers.waiting import forgotten
+from fusee.testing.checkers.wakeups import forgotten
 
 
 def core_of(*, is_listed: bool, is_armed: bool, due_us: int) -> Any:

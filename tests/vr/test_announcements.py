@@ -9,9 +9,9 @@ from fusee.base.errors import DirectoryRefused
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.superblock import BatchId, Remembered
 from fusee.vr.announcements import on_introduction
-from fusee.vr.epochs import on_other_epoch
 from fusee.vr.messages import EpochBegun, Introduction
 from fusee.vr.ready import Ready
+from fusee.vr.reconfig.epochs import on_other_epoch
 from fusee.vr.state import MS, Limits, ReplicaState, Timing
 from sim.protocol.disk import MemberDisk
 

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.log.superblock import BatchId
-from fusee.vr.choice import Chosen, Diverged, Opinion, Undecided, choose, opinion_of
+from fusee.vr.log_selection import Chosen, Diverged, Opinion, Undecided, choose, opinion_of
 from fusee.vr.messages import NOTHING, DoViewChange, Held, Place
 from fusee.vr.quorum import quorum_size
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from fusee.vr.patience import LAG_SILENCE_NS_MAX, abdication_ns, adopt, judge
 from fusee.vr.state import MS, Limits, ReplicaState
+from fusee.vr.timeouts import LAG_SILENCE_NS_MAX, abdication_ns, adopt, judge
 from sim.protocol.disk import MemberDisk
 
 

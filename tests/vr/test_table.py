@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from fusee.base.ids import OpNumber
 from fusee.log.batch import BatchKind, build_batch, decode_batch
 from fusee.log.superblock import BatchId, Member
-from fusee.vr.table import GUESTS_FROM, Table, sections_of, table_after
+from fusee.vr.reconfig.members import GUESTS_FROM, Table, sections_of, table_after
 
 OLD = tuple(Member(i, f"r{i}", f"r{i}:7001", bytes([i]) * 16) for i in range(3))
 NEW = replace(OLD[1], incarnation=b"another disk....")

@@ -19,9 +19,7 @@ from fusee.log.superblock import (
     encode_copy,
     store,
 )
-from fusee.wire.frame import HEADER_SIZE, BadFrame, FrameKind, encode_frame
-from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refused
-from fusee.wire.operators import (
+from fusee.wire.admin_messages import (
     AskStanding,
     Begun,
     Drain,
@@ -41,8 +39,10 @@ from fusee.wire.operators import (
     decode_question,
     encode,
 )
+from fusee.wire.frame import HEADER_SIZE, BadFrame, FrameKind, encode_frame
+from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refused
+from fusee.wire.member_table import is_table
 from fusee.wire.session import Session
-from fusee.wire.tables import is_table
 from tests.support.standings import GROUP, blank, standing, table
 from tests.wire.groups import blank as blank_self
 from tests.wire.groups import certificate, replica

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from fusee.io.log_files import read_superblock
+from fusee.io.wal.files import read_superblock
 from fusee.journal.history import DamagedJournal
 from fusee.journal.inputs import InputCache
 from fusee.log.batch import decode_batch, sections
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, split_units
-from fusee.log.scan import LogScan
+from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
 from fusee.record.group import DELETES, decode_records, decode_section
 from fusee.record.kinds import (

@@ -12,7 +12,7 @@ import json
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
-from fusee.record.failure import describe_failure
+from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import Status
 from fusee.testing.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
 from fusee.testing.checkers.facts import Facts

@@ -1,5 +1,5 @@
 DESCRIPTION = "Every armed timer is taken for one of the engine itself."
-MODULE = "fusee.testing.checkers.leftover"
+MODULE = "fusee.testing.checkers.stale_timers"
 FRAGMENT = "key.position == LOOK_POSITION:"
 INSTEAD = "key.position >= 0 or key.position == LOOK_POSITION:"
 LEVEL = "full"

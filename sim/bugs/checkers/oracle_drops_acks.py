@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle does not hear that writes have ended."
-MODULE = "fusee.testing.checkers.written"
+MODULE = "fusee.testing.checkers.written_frames"
 FRAGMENT = """\
         if frame is not None:
             frame.is_done = True

@@ -1,5 +1,5 @@
 DESCRIPTION = "A replay may give a step whatever it likes."
-MODULE = "fusee.testing.checkers.replayed"
+MODULE = "fusee.testing.checkers.replay_inputs"
 FRAGMENT = "given = step.op.given"
 INSTEAD = "given = None"
 LEVEL = "full"

@@ -1,0 +1,63 @@
+"""Errors as refusals: which word on the wire stands for which error."""
+
+from __future__ import annotations
+
+from fusee.admin.messages import RefusalKind, Refused
+from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
+    Backlogged,
+    BadQuery,
+    DecodeError,
+    EncodeError,
+    EngineStopped,
+    MessageError,
+    NoQuorum,
+    OutcomeUnknown,
+    Overloaded,
+    PayloadError,
+    PayloadMismatch,
+    ReadOnlyViolation,
+    RunHeld,
+    RunNotFound,
+    StillRunning,
+    StorageFull,
+    UnknownHandler,
+    UnknownWorkflow,
+    WorkflowFinished,
+)
+from fusee.record.failure.recorded import text_of
+
+# The first that fits counts, so subclasses come before what they derive from.
+_KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
+    (RunNotFound, RefusalKind.NOT_FOUND),
+    (WorkflowFinished, RefusalKind.FINISHED),
+    (UnknownWorkflow, RefusalKind.NOT_FOUND),
+    (AlreadyRunning, RefusalKind.STILL_RUNNING),
+    (AlreadyFinished, RefusalKind.FINISHED),
+    (PayloadMismatch, RefusalKind.INVALID),
+    (StillRunning, RefusalKind.STILL_RUNNING),
+    (Backlogged, RefusalKind.BACKLOGGED),
+    (Overloaded, RefusalKind.OVERLOADED),
+    (StorageFull, RefusalKind.STORAGE_FULL),
+    (RunHeld, RefusalKind.HELD),
+    (UnknownHandler, RefusalKind.UNKNOWN_HANDLER),
+    (EngineStopped, RefusalKind.STOPPED),
+    (NoQuorum, RefusalKind.NO_QUORUM),
+    (OutcomeUnknown, RefusalKind.OUTCOME_UNKNOWN),
+    (EncodeError, RefusalKind.FAILED),  # What the handler returned is no payload.
+    (DecodeError, RefusalKind.INVALID),
+    (PayloadError, RefusalKind.INVALID),
+    (MessageError, RefusalKind.FAILED),
+    (ReadOnlyViolation, RefusalKind.FAILED),
+    (BadQuery, RefusalKind.BAD_QUERY),
+    (ValueError, RefusalKind.INVALID),
+)
+
+
+def refusal_of(error: BaseException) -> Refused:
+    """Return the refusal that tells of an error; one of no known class is our own bug."""
+    for cls, kind in _KINDS:
+        if isinstance(error, cls):
+            return Refused(kind, text_of(error))
+    return Refused(RefusalKind.INTERNAL, f"{type(error).__name__}: {text_of(error)}")

@@ -1,0 +1,48 @@
+"""A replica's health as an ASGI application, to be mounted in that of its process.
+
+    app.mount("/health", engine.health)        then  /health/readyz  and the others answer
+
+It answers on the application's own loop. That is why a blocked loop is seen only from outside, as
+silence; the port of `fusee.admin.health.server` tells it in words.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.admin.health.pages import METHODS, WRONG_METHOD, page_of, text_page
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, MutableMapping
+
+    from fusee.admin.health.checks import Vitals
+
+    Message = MutableMapping[str, Any]
+
+
+class HealthApp:
+    """Serves the health of one engine, from before it is opened until after it is closed."""
+
+    def __init__(self, look: Callable[[], Vitals]) -> None:
+        self._look = look
+
+    async def __call__(
+        self,
+        scope: MutableMapping[str, Any],
+        receive: Callable[[], Awaitable[Message]],
+        send: Callable[[Message], Awaitable[None]],
+    ) -> None:
+        """Answer one request. It may be mounted anywhere: only the last part of the path counts."""
+        if scope["type"] == "websocket":
+            await send({"type": "websocket.close"})
+            return
+        if scope["type"] != "http":
+            raise ValueError(f"engine.health answers HTTP, not {scope['type']!r}")
+        if scope["method"] in METHODS:
+            name = scope["path"].rpartition("/")[2]
+            page = page_of(name, scope["query_string"].decode("latin-1"), self._look())
+        else:
+            page = text_page(405, WRONG_METHOD)
+        await send({"type": "http.response.start", "status": page.code, "headers": page.headers()})
+        body = b"" if scope["method"] == "HEAD" else page.body
+        await send({"type": "http.response.body", "body": body})

@@ -1,0 +1,79 @@
+"""A replica's metrics as the text that Prometheus reads. Needs the extra `fusee[server]`.
+
+The library's own registry is left alone: it is the application's.
+"""
+
+from __future__ import annotations
+
+from itertools import accumulate
+from typing import TYPE_CHECKING
+
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+from prometheus_client.registry import Collector
+
+from fusee.admin.metrics.replica import CATALOGUE
+from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from prometheus_client.core import Metric
+
+    from fusee.admin.health.checks import Vitals
+    from fusee.base.measurements import Histogram
+
+MEDIA_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+_FAMILIES = {"counter": CounterMetricFamily, "gauge": GaugeMetricFamily}
+_PROCESS = ProcessCollector(registry=None)
+"""Made once: it reads the boot time, which moves with the clock and would look like a restart."""
+
+
+class _Look(Collector):
+    """One look at a replica."""
+
+    def __init__(self, vitals: Vitals) -> None:
+        self._vitals = vitals
+        named = {"cluster": vitals.cluster, "replica": vitals.replica}
+        self._who = {label: name for label, name in named.items() if name is not None}
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield each metric of which something is known."""
+        families = (*self._numbers(), *self._histograms(), *self._process())
+        return (family for family in families if family.samples)
+
+    def _numbers(self) -> Iterator[Metric]:
+        who = self._who
+        for metric in (*CATALOGUE, *WORK_METRICS):
+            family = _FAMILIES[metric.kind](metric.name, metric.help, labels=[*who, *metric.labels])
+            for labels, value in metric.samples(self._vitals).items():
+                family.add_metric([*who.values(), *labels], value)
+            yield family
+
+    def _histograms(self) -> Iterator[Metric]:
+        who = self._who
+        for metric in HISTOGRAMS:
+            family = HistogramMetricFamily(metric.name, metric.help, labels=[*who, *metric.labels])
+            for labels, histogram in metric.read(self._vitals).items():
+                family.add_metric([*who.values(), *labels], _buckets(histogram), histogram.total)
+            yield family
+
+    def _process(self) -> Iterator[Metric]:
+        """Yield the library's standard `process_*` metrics, which exist on Linux only."""
+        for family in _PROCESS.collect():
+            family.samples = [
+                sample._replace(labels=self._who | sample.labels) for sample in family.samples
+            ]
+            yield family
+
+
+def _buckets(histogram: Histogram) -> list[tuple[str, float]]:
+    bounds = [*(f"{bound:.10g}" for bound in histogram.bounds), "+Inf"]
+    return list(zip(bounds, accumulate(histogram.counts), strict=True))
+
+
+def exposition_of(vitals: Vitals) -> bytes:
+    """Return the text of a scrape."""
+    registry = CollectorRegistry()
+    registry.register(_Look(vitals))
+    return generate_latest(registry)

@@ -1,0 +1,335 @@
+"""The metrics of a replica: all that `fusee cluster status` and the probes say of it (MX-1). Pure.
+
+    Vitals ──> CATALOGUE: each metric reads its own samples ──> fusee.admin.metrics.exposition
+
+These are read from the status that the node publishes anyway; `fusee.admin.metrics.work` has the
+metrics that an engine measures. What a replica does not know has no sample, never a 0, which would
+spoil a `min` (MX-2). Labels have bounded values (MX-3). Never rename a metric: users' alerts and
+dashboards depend on the names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Literal
+
+import msgspec
+
+from fusee.admin.health.checks import Certificate, Check, Stage, Vitals, holds
+from fusee.admin.status.follower_lag import is_behind, is_cut_off
+from fusee.admin.status.group_view import BEHIND, CUT_OFF, SET_BACK, flags_of
+from fusee.base.version import __version__
+from fusee.vr.quorum import quorum_size
+from fusee.vr.status import NodeStatus, PeerStatus
+from fusee.wire.admin_messages import Status
+
+Samples = Mapping[tuple[str, ...], float | None]
+"""By the values of a metric's labels. None is not known."""
+Read = Callable[[Vitals], Samples]
+
+
+class Metric(msgspec.Struct, frozen=True):
+    """One family of series. Each also has the labels `cluster` and `replica`, in a group."""
+
+    name: str
+    help: str
+    read: Read
+    labels: tuple[str, ...] = ()
+
+    @property
+    def kind(self) -> Literal["counter", "gauge"]:
+        """As Prometheus has it, by the name."""
+        return "counter" if self.name.endswith("_total") else "gauge"
+
+    def samples(self, vitals: Vitals) -> dict[tuple[str, ...], float]:
+        """Return what is known, by the values of `labels`."""
+        found = self.read(vitals).items()
+        return {labels: float(value) for labels, value in found if value is not None}
+
+
+# ---------------------------------------------------------------- ways to read
+
+
+def _of_node(read: Callable[[NodeStatus], Samples]) -> Read:
+    return lambda vitals: {} if vitals.status is None else read(vitals.status)
+
+
+def _number(read: Callable[[NodeStatus], float | None]) -> Read:
+    return _of_node(lambda status: {(): read(status)})
+
+
+def _of_peers(read: Callable[[PeerStatus], float | None]) -> Read:
+    return _of_node(lambda status: {(peer.name,): read(peer) for peer in status.peers})
+
+
+def _of_acks(read: Callable[[PeerStatus], float | None]) -> Read:
+    return _of_node(
+        lambda status: {
+            (peer.name,): read(peer) for peer in status.peers if peer.has_acked(status.head_op)
+        }
+    )
+
+
+def _of_certificate(read: Callable[[Certificate], Samples]) -> Read:
+    return lambda vitals: {} if vitals.certificate is None else read(vitals.certificate)
+
+
+def _by_word(values: Mapping[str, float]) -> Samples:
+    return {(word,): value for word, value in values.items()}
+
+
+def _seconds(span_ms: float | None) -> float | None:
+    return None if span_ms is None else span_ms / 1000
+
+
+def _timestamp(at_us: int) -> float | None:
+    return at_us / 1e6 if at_us else None
+
+
+# ---------------------------------------------------------------- what takes more than a line
+
+
+def _identity(vitals: Vitals) -> Samples:
+    return {} if vitals.status is None else {(vitals.group_id, str(vitals.status.slot)): 1}
+
+
+def _status(vitals: Vitals) -> Samples:
+    if vitals.stopped:
+        word = Status.STOPPED
+    elif vitals.status is not None:
+        word = Status(vitals.status.condition)
+    elif vitals.stage is Stage.BLANK:
+        word = Status.BLANK
+    else:
+        word = Status.RECOVERING if vitals.stage is Stage.OPENING else Status.NORMAL
+    return {(one.value,): one is word for one in Status}
+
+
+def _is_primary(vitals: Vitals) -> bool:
+    return all(holds(check, vitals) for check in (Check.ENGINE, Check.SERVING, Check.PRIMARY))
+
+
+def _has_primary(vitals: Vitals) -> bool:
+    return all(holds(check, vitals) for check in (Check.ENGINE, Check.VIEW, Check.CONTACT))
+
+
+def _flags(status: NodeStatus) -> Samples:
+    return _by_word(flags_of(status) | {"undecided": status.is_undecided})
+
+
+def _flags_of_backup(peer: PeerStatus) -> dict[str, bool]:
+    """Only the primary hears the answers to its heartbeats."""
+    if peer.echo_ms is None or peer.lag is None:
+        return {}
+    return {CUT_OFF: is_cut_off(peer.echo_ms), BEHIND: is_behind(peer.lag, peer.lag_ms)}
+
+
+def _peer_flags(status: NodeStatus) -> Samples:
+    return {
+        (peer.name, flag): is_so
+        for peer in status.peers
+        for flag, is_so in (_flags_of_backup(peer) | {SET_BACK: bool(peer.fault)}).items()
+    }
+
+
+def _margin(vitals: Vitals) -> Samples:
+    """Backups count as `cluster status` counts them (AD-9), but by the primary's word alone."""
+    status = vitals.status
+    if status is None or not _is_primary(vitals):
+        return {}
+    backups = sum(
+        peer.is_connected and not peer.fault and not any(_flags_of_backup(peer).values())
+        for peer in status.peers
+    )
+    return {(): max(0, 1 + backups - quorum_size(status.member_count))}
+
+
+def _clocks(vitals: Vitals) -> Samples:
+    status = vitals.status
+    if status is None:
+        return {}
+    others = {peer.name: peer.clock_ms for peer in status.peers}
+    ahead_ms = others | {vitals.replica or "": status.clock_ms}
+    return {(name,): _seconds(span_ms) for name, span_ms in ahead_ms.items()}
+
+
+def _refused(vitals: Vitals) -> Samples:
+    ports = {"health": vitals.refused, "node": vitals.status.refused if vitals.status else {}}
+    return {(port, reason): count for port in ports for reason, count in ports[port].items()}
+
+
+# ---------------------------------------------------------------- the catalogue
+
+_PEER = ("peer",)
+_REPLICA = (
+    Metric("fusee_build_info", "Always 1.", lambda _: {(__version__,): 1}, ("version",)),
+    Metric("fusee_replica_info", "Always 1, in a group.", _identity, ("group_id", "slot")),
+    Metric("fusee_replica_status", "1 for the status it is in, else 0.", _status, ("status",)),
+    Metric("fusee_replica_flag", "1 while the flag holds, else 0.", _of_node(_flags), ("flag",)),
+    Metric(
+        "fusee_replica_is_primary",
+        "1 while it leads with proof of a quorum, and takes calls.",
+        lambda vitals: {(): _is_primary(vitals)},
+    ),
+    Metric(
+        "fusee_replica_has_primary",
+        "1 while it has a quorum as the primary, or has just heard its primary.",
+        lambda vitals: {(): _has_primary(vitals)},
+    ),
+    Metric(
+        "fusee_health_check",
+        "1 while that check of the probes passes, else 0.",
+        lambda vitals: {(check.value,): holds(check, vitals) for check in Check},
+        ("check",),
+    ),
+)
+_GROUP = (
+    Metric("fusee_replica_view", "The view that it is in.", _number(lambda it: it.view)),
+    Metric(
+        "fusee_view_begun_timestamp_seconds",
+        "When the last view began that it was normal in.",
+        _number(lambda it: _timestamp(it.view_since_us)),
+    ),
+    Metric(
+        "fusee_view_changes_total",
+        "Views that began on it, by why the one before had ended.",
+        _of_node(lambda it: {(cause.value,): count for cause, count in it.views_begun.items()}),
+        ("reason",),
+    ),
+    Metric(
+        "fusee_group_epoch",
+        "Rises with each change of members or format level.",
+        _number(lambda it: it.epoch),
+    ),
+    Metric("fusee_group_replicas", "Members of its group.", _number(lambda it: it.member_count)),
+    Metric(
+        "fusee_quorum_replicas",
+        "Members that make a quorum.",
+        _number(lambda it: quorum_size(it.member_count)),
+    ),
+    Metric(
+        "fusee_quorum_margin_replicas",
+        "Members that can be lost before commits stop. Of the primary only.",
+        _margin,
+    ),
+    Metric(
+        "fusee_silence_timeout_seconds",
+        "After so long without a word it suspects its primary.",
+        _number(lambda it: _seconds(it.silence_ms)),
+    ),
+    Metric(
+        "fusee_quorum_timeout_seconds",
+        "After so long without a quorum it stops acting as the primary.",
+        _number(lambda it: _seconds(it.quorum_ms)),
+    ),
+    Metric(
+        "fusee_silence_backoff_seconds",
+        "The silence timeout that back-off has set after a primary paused; 0 without back-off.",
+        _number(lambda it: _seconds(it.backoff_ms)),
+    ),
+    Metric(
+        "fusee_group_format_level",
+        "The format level that the group has committed.",
+        _number(lambda it: it.format_level),
+    ),
+    Metric(
+        "fusee_node_loop_lag_seconds",
+        "How late the thread of its node wakes at most, but for a dozen times a minute.",
+        _number(lambda it: _seconds(it.loop_lag_ms)),
+    ),
+)
+_LOG = (
+    Metric("fusee_log_head_op", "Its newest batch.", _number(lambda it: it.head_op)),
+    Metric("fusee_log_durable_op", "So far its disk has all.", _number(lambda it: it.durable_op)),
+    Metric("fusee_log_commit_op", "So far it knows of a quorum.", _number(lambda it: it.commit_op)),
+    Metric(
+        "fusee_engine_lag_seconds",
+        "Age of the oldest commit that its engine has not taken in.",
+        lambda vitals: {(): _seconds(vitals.lag_ms)},
+    ),
+    Metric(
+        "fusee_repair_operations_total",
+        "Damaged batches and copies of the superblock that were made whole.",
+        _number(lambda it: it.repaired),
+    ),
+    Metric(
+        "fusee_repair_timestamp_seconds",
+        "When the last of them was.",
+        _number(lambda it: _timestamp(it.repaired_at_us)),
+    ),
+)
+_OTHERS = (
+    Metric(
+        "fusee_peer_connected",
+        "1 while it has a connection to the peer, else 0.",
+        _of_peers(lambda peer: peer.is_connected),
+        _PEER,
+    ),
+    Metric(
+        "fusee_peer_silence_seconds",
+        "How long ago the peer said something. Backups need not speak to each other.",
+        _of_peers(lambda peer: _seconds(peer.heard_ms)),
+        _PEER,
+    ),
+    Metric(
+        "fusee_peer_flag",
+        "1 while the flag holds of the peer, else 0. But for set_back, of the primary only.",
+        _of_node(_peer_flags),
+        ("peer", "flag"),
+    ),
+    Metric(
+        "fusee_replication_lag_seconds",
+        "Age of the oldest batch that the peer's disk lacks. Of the primary only.",
+        _of_acks(lambda peer: _seconds(peer.lag_ms)),
+        _PEER,
+    ),
+    Metric(
+        "fusee_replication_lag_ops",
+        "Batches that the peer's disk lacks. Of the primary only.",
+        _of_acks(lambda peer: peer.lag),
+        _PEER,
+    ),
+    Metric(
+        "fusee_replication_lag_bytes",
+        "Bytes that the peer's disk lacks. Of the primary only.",
+        _of_acks(lambda peer: peer.lag_bytes),
+        _PEER,
+    ),
+    Metric(
+        "fusee_learner_lag_ops",
+        "Batches that a replica lacks which is to be a member. Of the primary only.",
+        _of_node(lambda it: {(str(one.slot),): one.lag for one in it.learners}),
+        ("slot",),
+    ),
+    Metric(
+        "fusee_clock_offset_seconds",
+        "How far a wall clock is ahead of the middle one, its own too. Of the primary only.",
+        _clocks,
+        _PEER,
+    ),
+)
+_SECURITY = (
+    Metric(
+        "fusee_connections_refused_total",
+        "Connections that were refused, by it or to it.",
+        _refused,
+        ("port", "reason"),
+    ),
+    Metric(
+        "fusee_tls_certificate_expiry_timestamp_seconds",
+        "When the certificate ends that it shows now.",
+        _of_certificate(lambda it: {(): it.expires_at_s}),
+    ),
+    Metric(
+        "fusee_tls_reloads_total",
+        "Renewed certificates, by result.",
+        _of_certificate(lambda it: _by_word(it.reloads)),
+        ("result",),
+    ),
+    Metric(
+        "fusee_tls_renewal_rejected",
+        "1 while the files of its certificate do not serve, and older ones are in use.",
+        _of_certificate(lambda it: {(): it.is_rejected}),
+    ),
+)
+CATALOGUE = (*_REPLICA, *_GROUP, *_LOG, *_OTHERS, *_SECURITY)

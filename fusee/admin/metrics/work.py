@@ -1,0 +1,283 @@
+"""The metrics of an engine's work: names for the fields of its `Measurements`. Pure.
+
+The rules of `fusee.admin.metrics.replica` hold here too. A histogram whose help ends with
+"Sampled." does not see every event on a busy engine, so its count is no rate (MX-5).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, TypeVar, get_args
+
+import msgspec
+
+from fusee.admin.metrics.replica import Metric, Samples
+from fusee.base.measurements import OTHER_WORKFLOW
+from fusee.engine.list_types import NO_CODE
+from fusee.vr.messages import AnyMessage
+
+if TYPE_CHECKING:
+    from collections import Counter
+
+    from fusee.admin.health.checks import Vitals
+    from fusee.base.measurements import DiskUsage, Histogram, Measurements, PeerTraffic
+
+T = TypeVar("T")
+Labelled = Mapping[tuple[str, ...], T]
+"""By the values of a metric's labels."""
+_MESSAGE_TYPES: tuple[type, ...] = get_args(AnyMessage)
+
+
+class HistogramMetric(msgspec.Struct, frozen=True):
+    """One family of histograms. Each also has the labels `cluster` and `replica`, in a group."""
+
+    name: str
+    help: str
+    read: Callable[[Vitals], Labelled[Histogram]]
+    labels: tuple[str, ...] = ()
+
+
+def _measured(read: Callable[[Measurements], Labelled[T]]) -> Callable[[Vitals], Labelled[T]]:
+    return lambda vitals: {} if vitals.measurements is None else read(vitals.measurements)
+
+
+def _single(read: Callable[[Measurements], T]) -> Callable[[Vitals], Labelled[T]]:
+    return _measured(lambda measurements: {(): read(measurements)})
+
+
+def _of_disk(read: Callable[[DiskUsage], int]) -> Callable[[Vitals], Samples]:
+    return _single(lambda it: None if it.disk is None else read(it.disk))
+
+
+def _peer_names(vitals: Vitals) -> dict[int, str]:
+    return {} if vitals.status is None else {peer.slot: peer.name for peer in vitals.status.peers}
+
+
+def _by_peer(read: Callable[[PeerTraffic], Counter[int]]) -> Callable[[Vitals], Samples]:
+    def samples(vitals: Vitals) -> Samples:
+        if vitals.measurements is None:
+            return {}
+        counts = read(vitals.measurements.peers)
+        return {(name,): counts[slot] for slot, name in _peer_names(vitals).items()}
+
+    return samples
+
+
+def _by_peer_and_type(
+    read: Callable[[PeerTraffic], Counter[tuple[int, type]]],
+) -> Callable[[Vitals], Samples]:
+    def samples(vitals: Vitals) -> Samples:
+        if vitals.measurements is None:
+            return {}
+        counts = read(vitals.measurements.peers)
+        return {
+            (name, kind.__name__): counts[slot, kind]
+            for slot, name in _peer_names(vitals).items()
+            for kind in _MESSAGE_TYPES
+        }
+
+    return samples
+
+
+def _runs_finished(measurements: Measurements) -> Samples:
+    return {
+        (workflow, outcome): count
+        for workflow, counters in measurements.workflows.items()
+        for outcome, count in counters.runs_finished.items()
+    }
+
+
+def _runs_held(measurements: Measurements) -> Samples:
+    """One series is always there, so that "none are held" differs from "not counted"."""
+    held = measurements.held_runs
+    samples: dict[tuple[str, ...], float] = {} if held is None else {(OTHER_WORKFLOW, NO_CODE): 0}
+    samples.update((held or {}).items())
+    return samples
+
+
+def _steps(measurements: Measurements) -> Samples:
+    return {
+        (workflow, outcome): count
+        for workflow, counters in measurements.workflows.items()
+        for outcome, count in (
+            ("completed", counters.steps_completed),
+            ("failed", counters.steps_failed),
+        )
+    }
+
+
+def _handshake_failures(vitals: Vitals) -> Samples:
+    if vitals.certificate is None or vitals.status is None:
+        return {}
+    refused = vitals.status.refused  # By the words of `fusee.io.net.tls.reason_of`.
+    return {("expired",): refused.get("expired", 0), ("other",): refused.get("no TLS", 0)}
+
+
+def _view_change_duration(vitals: Vitals) -> Labelled[Histogram]:
+    if vitals.status is None or vitals.measurements is None:
+        return {}
+    return {(): vitals.measurements.view_change_duration}
+
+
+WORK_METRICS = (
+    Metric(
+        "fusee_runs_started_total",
+        "Runs whose start has committed.",
+        _measured(lambda it: {(name,): one.runs_started for name, one in it.workflows.items()}),
+        ("workflow",),
+    ),
+    Metric(
+        "fusee_runs_finished_total",
+        "Runs whose end has committed.",
+        _measured(_runs_finished),
+        ("workflow", "outcome"),
+    ),
+    Metric(
+        "fusee_runs_open",
+        "Open runs, including parked and held ones. Primary only.",
+        _single(lambda it: it.open_runs),
+    ),
+    Metric(
+        "fusee_runs_held",
+        "Open runs that cannot go on without an operator. Primary only.",
+        _measured(_runs_held),
+        ("workflow", "reason"),
+    ),
+    Metric(
+        "fusee_steps_total",
+        "Steps whose final outcome has committed.",
+        _measured(_steps),
+        ("workflow", "outcome"),
+    ),
+    Metric(
+        "fusee_step_retries_total",
+        "Failed step attempts after which a retry was committed.",
+        _measured(lambda it: {(name,): one.step_retries for name, one in it.workflows.items()}),
+        ("workflow",),
+    ),
+    Metric(
+        "fusee_replayed_events_total",
+        "Recorded outcomes that were handed to workflow code during replay.",
+        _single(lambda it: it.replayed_events),
+    ),
+    Metric(
+        "fusee_timers_pending",
+        "Timers in memory. Those of parked runs are loaded shortly before they are due."
+        " Primary only.",
+        _single(lambda it: it.pending_timers),
+    ),
+    Metric(
+        "fusee_log_applied_op",
+        "The newest batch that the run store has applied.",
+        _single(lambda it: it.applied_op),
+    ),
+    Metric(
+        "fusee_log_written_bytes_total",
+        "Bytes written to the log, including padding.",
+        _single(lambda it: it.written_bytes),
+    ),
+    Metric(
+        "fusee_log_calibrated_write_seconds",
+        "The duration of a durable write when the disk was calibrated.",
+        _single(lambda it: it.calibrated_write_s),
+    ),
+    Metric(
+        "fusee_log_size_bytes",
+        "The size of the log's files, including spare segments.",
+        _of_disk(lambda disk: disk.log_bytes),
+    ),
+    Metric(
+        "fusee_data_dir_free_bytes",
+        "Free space on the file system of the data directory.",
+        _of_disk(lambda disk: disk.free_bytes),
+    ),
+    Metric(
+        "fusee_data_dir_size_bytes",
+        "The size of the file system of the data directory.",
+        _of_disk(lambda disk: disk.size_bytes),
+    ),
+    Metric(
+        "fusee_peer_messages_sent_total",
+        "Protocol messages sent to the peer.",
+        _by_peer_and_type(lambda traffic: traffic.sent),
+        ("peer", "type"),
+    ),
+    Metric(
+        "fusee_peer_messages_received_total",
+        "Protocol messages received from the peer.",
+        _by_peer_and_type(lambda traffic: traffic.received),
+        ("peer", "type"),
+    ),
+    Metric(
+        "fusee_peer_messages_dropped_total",
+        "Protocol messages not sent, because the connection was missing or full.",
+        _by_peer(lambda traffic: traffic.dropped),
+        ("peer",),
+    ),
+    Metric(
+        "fusee_peer_sent_bytes_total",
+        "Bytes of protocol messages sent to the peer.",
+        _by_peer(lambda traffic: traffic.sent_bytes),
+        ("peer",),
+    ),
+    Metric(
+        "fusee_tls_handshake_failures_total",
+        "TLS handshakes that failed, in either direction.",
+        _handshake_failures,
+        ("reason",),
+    ),
+)
+HISTOGRAMS = (
+    HistogramMetric(
+        "fusee_step_function_duration_seconds",
+        "Time from the call of a step function until it returns, raises or times out. Sampled.",
+        _measured(lambda it: {(name,): one.step_duration for name, one in it.workflows.items()}),
+        ("workflow",),
+    ),
+    HistogramMetric(
+        "fusee_step_gate_wait_seconds",
+        "Time that a step waited for its record to commit before it could start. Sampled.",
+        _single(lambda it: it.step_gate_wait),
+    ),
+    HistogramMetric(
+        "fusee_output_gate_wait_seconds",
+        "Time that the ack of a start or signal, or a run's result, waited to commit. Sampled.",
+        _measured(lambda it: {(output,): one for output, one in it.output_gate_wait.items()}),
+        ("output",),
+    ),
+    HistogramMetric(
+        "fusee_timer_lateness_seconds",
+        "How late sleeps, wait timeouts and retry delays ended.",
+        _single(lambda it: it.timer_lateness),
+    ),
+    HistogramMetric(
+        "fusee_event_loop_lag_seconds",
+        "How late a timer ran on the application's event loop, four times a second.",
+        _single(lambda it: it.loop_lag),
+    ),
+    HistogramMetric(
+        "fusee_commit_duration_seconds",
+        "Time from appending records until the engine learns that they have committed. Sampled.",
+        _single(lambda it: it.commit_duration),
+    ),
+    HistogramMetric(
+        "fusee_log_write_duration_seconds",
+        "The duration of a durable write to the log. Sampled.",
+        _single(lambda it: it.write_duration),
+    ),
+    HistogramMetric(
+        "fusee_log_batch_groups",
+        "Groups of records in a batch: one for each turn, start or signal. Sampled.",
+        _single(lambda it: it.batch_groups),
+    ),
+    HistogramMetric(
+        "fusee_log_batch_bytes",
+        "The size of a batch. Sampled.",
+        _single(lambda it: it.batch_bytes),
+    ),
+    HistogramMetric(
+        "fusee_view_change_duration_seconds",
+        "Time from leaving a view until the next one began on this replica.",
+        _view_change_duration,
+    ),
+)

@@ -1,0 +1,52 @@
+"""Which slots blank replicas get in a group that grows, or why it cannot. Pure.
+
+1 ──> 3 ──> 5     both new ones at once: a group has an odd number of members
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.admin.plans.add_learners import CannotJoin, check_apart, check_new, joined_as
+from fusee.vr.quorum import GROUP_SIZES
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.admin.status.group_view import GroupView
+    from fusee.log.superblock import Member
+    from fusee.wire.admin_messages import Standing
+
+
+def members_since(view: GroupView, new: Sequence[Standing]) -> tuple[Member, ...]:
+    """Return the rows of the new ones if they are the members that a growth adds; else none."""
+    rows = tuple(row for said in new if (row := joined_as(view, said)) is not None)
+    size = max((len(said.members) for said in new), default=0)
+    are_last = sorted(row.slot for row in rows) == [size - 2, size - 1]
+    return rows if are_last and len(rows) == len(new) else ()
+
+
+def slots_of(view: GroupView, new: Sequence[Standing]) -> list[int]:
+    """Return the slot of each new replica, in their order. Raises `CannotJoin`."""
+    count = len(view.replicas)
+    next_size = next((size for size in GROUP_SIZES if size > count), None)
+    if next_size is None:
+        raise CannotJoin(f"{view.cluster} has {count} replicas, and no group has more")
+    if len(new) != next_size - count:
+        raise CannotJoin(
+            f"{view.cluster} has {count} {'replica' if count == 1 else 'replicas'} and grows to"
+            f" {next_size}: name {next_size - count} new ones, --with ADDRESS for each"
+        )
+    slots = range(count, next_size)
+    for said in new:
+        check_new(view, said, slots)
+    check_apart([*view.replicas, *new])
+    taken = {said.slot for said in new if said.group_id}
+    free = iter([slot for slot in slots if slot not in taken])
+    found = [said.slot if said.group_id else next(free, -1) for said in new]
+    if sorted(found) != list(slots):
+        raise CannotJoin(
+            f"{' and '.join(said.name for said in new)} wait for the same slot: begin one of them"
+            " with an empty directory again"
+        )
+    return found

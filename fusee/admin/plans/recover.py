@@ -1,0 +1,155 @@
+"""Going on without a quorum that is lost for ever: whether it must be, and what it costs.
+
+    directories that are left, and who still answers ──> the newest log ──> Outlook
+
+The group is left behind, not repaired: its newest log becomes that of another group (L-4). So it
+is refused where the group could still go on, or where somebody has a newer log (L-6).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.admin.status.group_view import NO_PART
+from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.log.superblock import Role
+from fusee.vr.quorum import quorum_size
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+    from fusee.admin.status.replies import Asked
+    from fusee.io.wal.read_only import Remains
+    from fusee.log.superblock import Member, Superblock
+    from fusee.wire.admin_messages import Standing
+
+_SILENT = (Trouble.CONNECTION_REFUSED, Trouble.NO_ANSWER, Trouble.NO_ROUTE)
+"""What it looks like where nobody is."""
+
+
+class CannotRecover(Exception):
+    """It must not be, or not with these directories; the text says what to do."""
+
+
+class Outlook(msgspec.Struct, frozen=True):
+    """What is kept and what may be lost. Times are microseconds of group time, None if unknown."""
+
+    group_id: bytes
+    epoch: int
+    members: tuple[Member, ...]
+    best: str
+    """The directory whose log goes on."""
+    last_op: int
+    """Up to here it can be read."""
+    last_us: int | None
+    commit_op: int
+    """Up to here it is known to be what the group had decided."""
+    commit_us: int | None
+    damaged_op: int | None = None
+    """The first batch that no copy can give; what follows it is lost."""
+    is_end_unclear: bool = False
+    """The log may have held more, which cannot be read."""
+    missing: tuple[str, ...] = ()
+    """Of each member that has no part in this, why."""
+
+
+def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outlook:
+    """Return what becomes of a group; `remains` are its directories that are left, by path.
+
+    Raises `CannotRecover`.
+    """
+    best = _newest(remains)
+    log = remains[best]
+    superblock = log.superblock
+    if not superblock.is_of_group:
+        raise CannotRecover(
+            f"{best} belongs to an engine that runs alone: it needs no quorum, only to be opened"
+        )
+    strange = [p for p, one in remains.items() if one.superblock.group_id != superblock.group_id]
+    if strange:
+        raise CannotRecover(f"{strange[0]} is of another group than {best}: name those of one")
+    for address in asked:
+        if isinstance(address, Unheard) and address.trouble not in _SILENT:
+            raise CannotRecover(f"a member may be there, and cannot be asked: {address.text}")
+    heard = [one.standing for one in asked if isinstance(one, Heard)]
+    ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
+    others = [one for path, one in remains.items() if path != best]
+    last_op = log.last_op(others)
+    # The newest table need not lie beside the newest log.
+    latest = max((one.superblock for one in (log, *others)), key=lambda one: one.epoch)
+    # What is decided and nobody can read stops a group for ever, quorum or not.
+    if last_op >= log.commit_op or any(one.status not in NO_PART for one in ours):
+        _check_lost(latest, remains.values(), ours)
+    for one in ours:
+        if (one.epoch, one.log_view, one.durable_op) > log.rank:
+            raise CannotRecover(
+                f"{one.name} runs, and its log is newer (view {one.log_view}, op"
+                f" {one.durable_op:,}) than that of {best} (view {log.log_view}, op"
+                f" {log.log.head.op:,}). Stop it, and name its directory as well"
+            )
+    commit_op = min(log.commit_op, last_op)
+    return Outlook(
+        superblock.group_id,
+        latest.epoch,
+        latest.members,
+        best,
+        last_op,
+        _time_of(log, last_op),
+        commit_op,
+        _time_of(log, commit_op),
+        damaged_op=last_op + 1 if last_op < log.log.head.op else None,
+        is_end_unclear=not log.end.is_certain or superblock.unknown is not None,
+        missing=tuple(_missing(latest.members, remains.values(), asked)),
+    )
+
+
+def _newest(remains: Mapping[str, Remains]) -> str:
+    """Return the directory of the newest log that reaches all that is known to be decided."""
+    decided = max(one.commit_op for one in remains.values())
+    return max(remains, key=lambda at: (min(remains[at].log.head.op, decided), remains[at].rank))
+
+
+def _check_lost(latest: Superblock, remains: Collection[Remains], ours: Sequence[Standing]) -> None:
+    """Refuse where a quorum of the members is there: then nothing needs to be lost."""
+    newest = max(ours, key=lambda one: one.epoch, default=None)
+    table = latest.members
+    if newest is not None and newest.epoch > latest.epoch:
+        table = newest.members
+    superblocks = [one.superblock for one in remains]
+    there = {one.incarnation for one in superblocks if one.role is not Role.BARRED}
+    there |= {one.incarnation for one in ours if one.status not in NO_PART}
+    names = [one.name for one in table if one.incarnation in there]
+    if len(names) >= quorum_size(len(table)):
+        raise CannotRecover(
+            f"the group is not lost: {' and '.join(names)} are {len(names)} of {len(table)}, which"
+            " is enough. Start them on their directories, and it goes on with all it has. What is"
+            " missing then gets its place again by fusee cluster replace"
+        )
+
+
+def _missing(
+    table: Sequence[Member], remains: Collection[Remains], asked: Sequence[Asked]
+) -> Iterator[str]:
+    """Say of each member whose directory is not given what is found at its address."""
+    there = {one.superblock.incarnation for one in remains}
+    found = {one.address: one for one in asked}
+    for member in table:
+        one = found.get(member.address)
+        if member.incarnation in there or one is None:
+            continue
+        if isinstance(one, Unheard):
+            yield f"{member.name}: {one.text}"
+        elif one.standing.incarnation == member.incarnation:
+            yield f"{member.name}: it answers, and stays in the old group: stop it"
+        else:
+            yield f"{member.name}: at {one.address} another directory answers"
+
+
+def _time_of(log: Remains, op: int) -> int | None:
+    checkpoint = log.superblock.checkpoint
+    batch = log.batch(op) if op else None
+    if batch is not None:
+        return batch.ts_us
+    return checkpoint.ts_us if op and op == checkpoint.op else None

@@ -1,0 +1,26 @@
+"""Which format level a group can commit, or why it cannot (K-4). Pure."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import GroupView
+
+
+def target_level(view: GroupView) -> int:
+    """Return the level that an upgrade leads to: the newest that any member reads."""
+    return max(view.format_level, *(one.readable_level or 0 for one in view.replicas))
+
+
+def upgrade_obstacles(view: GroupView, level: int) -> list[str]:
+    """Return a sentence for each member that keeps the group from committing a level."""
+    found: list[str] = []
+    for one in view.replicas:
+        if one.readable_level is None:
+            found.append(f"{one.name} does not answer as a member: bring it back, or replace it")
+        elif one.readable_level < level:
+            found.append(
+                f"{one.name} reads only format level {one.readable_level}: upgrade Fusee on it"
+            )
+    return found

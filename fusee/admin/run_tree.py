@@ -1,0 +1,34 @@
+"""`engine.tree(...)`: looks at one run after the other, and lets the loop turn in between."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from fusee.api.requests import Show
+from fusee.base.errors import RunNotFound
+from fusee.engine.tree import grow
+
+if TYPE_CHECKING:
+    from fusee.api.requests import Caller
+    from fusee.engine.describe import RunInfo
+    from fusee.engine.tree import RunTree
+
+
+async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:
+    """Return a run with what it is linked with. Raises `RunNotFound`."""
+    growing = grow((await client.call(Show(workflow_id, ordinal)))[0])
+    run: RunInfo | None = None
+    try:
+        wanted = next(growing)
+        while True:
+            await asyncio.sleep(0)
+            try:
+                shown = await client.call(Show(*wanted))
+                run = shown[0]
+            except RunNotFound:
+                run = None
+            wanted = growing.send(run)
+    except StopIteration as grown:
+        tree: RunTree = grown.value
+        return tree

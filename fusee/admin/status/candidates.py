@@ -1,0 +1,87 @@
+"""Who could lead next, and what can be lost: questions to a view of a group. Pure."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.admin.status.connectivity import together
+from fusee.admin.status.group_view import Part
+from fusee.base.limits import WINDOW_BATCHES_MAX
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import GroupView, ReplicaView
+
+
+class Candidate(msgspec.Struct, frozen=True):
+    """A replica that might lead. `why_not` is empty for one that can."""
+
+    replica: ReplicaView
+    text: str
+    why_not: str = ""
+
+    @property
+    def is_eligible(self) -> bool:
+        """Whether the lead may be handed to it."""
+        return not self.why_not
+
+
+def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
+    """Return every replica but the primary, the best candidate first."""
+    found = [_candidate(one) for one in view.replicas if one.role is not Part.PRIMARY]
+    return tuple(sorted(found, key=_rank))
+
+
+def _rank(candidate: Candidate) -> tuple[bool, bool, int, int, int]:
+    replica = candidate.replica
+    lag_ops = replica.lag_ops or 0
+    has_burden = "full" in replica.flags or "store_stuck" in replica.flags
+    return not candidate.is_eligible, has_burden, lag_ops, replica.lag_ms or 0, replica.slot
+
+
+def _candidate(replica: ReplicaView) -> Candidate:
+    why_not = ""
+    if not replica.is_reachable:
+        why_not = replica.text
+    elif replica.role is not Part.BACKUP:
+        why_not = f"status {replica.status}, view {replica.view}: it does not follow the primary"
+    elif "repairing" in replica.flags:
+        why_not = "it is repairing its log"
+    elif "drained" in replica.flags:
+        why_not = "it is drained, about to be stopped"
+    elif not replica.keeps_up or (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
+        why_not = f"it is {replica.lag_ops:,} ops behind"
+    text = f"{replica.status}, {replica.lag_ops or 0:,} ops behind, version {replica.version}"
+    return Candidate(replica, why_not or text, why_not)
+
+
+class Loss(msgspec.Struct, frozen=True):
+    """Whether a group goes on without one replica, and why."""
+
+    is_bearable: bool
+    text: str
+    leads: bool
+    """It is the primary: hand the lead over first."""
+
+
+def loss_of(view: GroupView, name: str) -> Loss | None:
+    """Return what the loss of a replica means now; None if there is none of this name."""
+    lost = view.named(name)
+    if lost is None:
+        return None
+    if view.primary is None:
+        return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
+    there = [one for one in view.replicas if one.keeps_up and one is not lost]
+    # AD-7: whoever was told that it may be stopped is perhaps about to be.
+    staying = [one for one in there if one.can_go_on and "drained" not in one.flags]
+    left = together(staying)
+    leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]
+    apart = [f"{one.name} is not connected to {left[0].name}" for one in staying if one not in left]
+    repairing = [f"{one.name} is repairing its log" for one in there if not one.can_go_on]
+    names = ", ".join(one.name for one in left) or "nobody"
+    who = "; ".join([names, *leaving, *repairing, *apart])
+    said = f"{len(left)} of {len(view.replicas)} would go on ({who})"
+    if len(left) < view.quorum:
+        return Loss(False, f"{said}, and {view.quorum} are needed", lost.role is Part.PRIMARY)
+    return Loss(True, f"{said}; {view.quorum} are needed", lost.role is Part.PRIMARY)

@@ -1,0 +1,58 @@
+"""Who is connected to whom, and which members would go on together. Pure.
+
+Backups need each other only once their primary is gone: until then nothing else shows a wall
+between them (AD-9).
+"""
+
+from __future__ import annotations
+
+from itertools import combinations
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.admin.status.group_view import Part
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from fusee.admin.status.group_view import ReplicaView
+    from fusee.admin.status.replies import Heard
+
+
+def with_links(
+    replicas: Sequence[ReplicaView], by_slot: Mapping[int, Heard]
+) -> tuple[ReplicaView, ...]:
+    """Return the members, each backup with whom it misses of those that do their part."""
+    names = {one.slot: one.name for one in replicas if one.does_its_part}
+
+    def missed_by(slot: int) -> tuple[str, ...]:
+        peers = [peer for peer in by_slot[slot].standing.peers if peer.slot in names]
+        return tuple(names[peer.slot] for peer in peers if not peer.is_connected)
+
+    return tuple(
+        replace(one, unconnected=missed_by(one.slot)) if one.role is Part.BACKUP else one
+        for one in replicas
+    )
+
+
+def together(replicas: Sequence[ReplicaView]) -> list[ReplicaView]:
+    """Return the most of them that one could lead, that one first."""
+    led = [
+        [one, *(other for other in replicas if other is not one and _are_linked(one, other))]
+        for one in replicas
+    ]
+    return max(led, key=len) if led else []
+
+
+def _are_linked(one: ReplicaView, other: ReplicaView) -> bool:
+    return one.name not in other.unconnected and other.name not in one.unconnected
+
+
+def spare_of(replicas: Sequence[ReplicaView], quorum: int) -> int:
+    """Return how many members can be lost, whichever they are."""
+    there = [one for one in replicas if one.can_go_on]
+    return sum(
+        all(len(together(left)) >= quorum for left in combinations(there, count))
+        for count in range(quorum, len(there))
+    )

@@ -1,0 +1,360 @@
+"""From the answers of replicas to the state of their group. Pure.
+
+    who answered ─> which group, and its newest table ─> who leads ─> each member ─> the verdict
+
+A claim to lead counts only while a quorum of answers is normal in its view, and of two such
+claims the later view does (AD-1). Who is a member is said by the newest table (AD-3).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.admin.status.connectivity import spare_of, with_links
+from fusee.admin.status.degradation import reason_of
+from fusee.admin.status.follower_lag import as_backup
+from fusee.admin.status.group_view import (
+    HAS_LOG,
+    SET_BACK,
+    GroupView,
+    LastKnown,
+    Leader,
+    Part,
+    Reason,
+    ReasonCode,
+    ReplicaView,
+    State,
+    Stray,
+    flags_of,
+)
+from fusee.admin.status.learners import as_blank, is_to_join, newcomers_of
+from fusee.admin.status.replies import Asked, Heard, Unheard, group_of
+from fusee.base.ids import OpNumber
+from fusee.vr.quorum import quorum_op, quorum_size
+from fusee.wire.admin_messages import PeerStanding, Status
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from fusee.log.superblock import Member
+    from fusee.wire.admin_messages import Standing
+
+
+class _Answers(msgspec.Struct, frozen=True):
+    """The answers, sorted by what they are to the group that is looked at."""
+
+    epoch: int
+    members: tuple[Member, ...]
+    """The latest table that anybody knows, if only one whom it has replaced."""
+    newest: Heard
+    """The member that has come furthest."""
+    by_slot: dict[int, Heard]
+    """Members that answered."""
+    others: tuple[Asked, ...]
+    """Whatever else was asked."""
+
+    @property
+    def quorum(self) -> int:
+        return quorum_size(len(self.members))
+
+    def normal_in(self, view: int) -> int:
+        """Return how many members answered that they are normal in a view."""
+        return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.standing, view))
+
+    def silence_ms(self, slot: int) -> int | None:
+        """Return how long ago a member was heard by those that answered."""
+        peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
+        ages_ms = [peer.heard_ms for peer in peers if peer.slot == slot]
+        return min((age for age in ages_ms if age is not None), default=None)
+
+    def fault_of(self, slot: int) -> str:
+        """Return why a member speaks no more, as it has told one of those that answered."""
+        peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
+        return next((peer.fault for peer in peers if peer.slot == slot and peer.fault), "")
+
+
+def judge(
+    asked: Sequence[Asked], earlier: Iterable[Heard] = (), group_id: bytes = b""
+) -> GroupView | None:
+    """Return the group that is meant, else that of most answers; None if nobody answered.
+
+    `earlier` are answers of earlier looks: they say only what was last known of the silent.
+    """
+    if not any(isinstance(one, Heard) for one in asked):
+        return None
+    answers = _sorted(asked, group_id)
+    if answers is None:
+        return _not_founded(asked)
+    claims = _claims(answers)
+    leader = claims[0] if len(claims) == 1 else None
+    before = {one.standing.incarnation: one for one in earlier}
+    replicas = tuple(
+        _answered(member, answers.by_slot[member.slot], leader)
+        if member.slot in answers.by_slot
+        else _silent(member, answers, leader, before.get(member.incarnation))
+        for member in answers.members
+    )
+    replicas = with_links(replicas, answers.by_slot)
+    reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
+    if leader is None:
+        reasons.insert(0, _why_nobody_leads(answers, claims))
+    newest = answers.newest.standing
+    return GroupView(
+        cluster=newest.cluster,
+        group_id=newest.group_id,
+        state=_state(leader, reasons),
+        reasons=tuple(reasons),
+        epoch=answers.epoch,
+        quorum=answers.quorum,
+        answering=len(answers.by_slot),
+        spare=spare_of(replicas, answers.quorum),
+        primary=_leader_of(leader.standing) if leader is not None else None,
+        last_primary=_last_primary(answers) if leader is None else None,
+        confirmed_op=_confirmed_op(leader.standing, answers.quorum) if leader is not None else None,
+        commit_op=max(one.standing.commit_op for one in answers.by_slot.values()),
+        seen_at_us=answers.newest.at_us,
+        seen_through=newest.name,
+        replicas=replicas,
+        strays=_strays(answers),
+        format_level=max(one.standing.format_level for one in answers.by_slot.values()),
+        newcomers=newcomers_of(
+            newest, leader.standing if leader is not None else None, answers.others
+        ),
+    )
+
+
+def _state(leader: Heard | None, reasons: Sequence[Reason]) -> State:
+    if leader is None:
+        return State.UNAVAILABLE
+    return State.DEGRADED if reasons else State.HEALTHY
+
+
+# ---------------------------------------------------------------- who is who
+
+
+def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
+    """Find who of the group answered; None if nobody did."""
+    meant = group_id or group_of(asked, sorted(one.address for one in asked))
+    founded = [one for one in asked if isinstance(one, Heard) and one.standing.members]
+    ours = [one for one in founded if one.standing.group_id == meant]
+    if not ours:
+        return None
+    # Who is no member of the newest table cannot speak for the group.
+    latest = max((one.standing for one in ours), key=lambda standing: standing.epoch)
+    slots = {member.incarnation: member.slot for member in latest.members}
+    members = [one for one in ours if one.standing.incarnation in slots]
+    if not members:
+        return None
+    # A member that was asked at two addresses counts once.
+    by_slot = {slots[one.standing.incarnation]: one for one in members}
+    newest = max(by_slot.values(), key=lambda one: (one.standing.epoch, one.standing.view))
+    others = tuple(one for one in asked if one not in members)
+    return _Answers(latest.epoch, latest.members, newest, by_slot, others)
+
+
+def _is_normal_in(standing: Standing, view: int) -> bool:
+    return standing.status == Status.NORMAL and standing.view == view and not standing.is_abdicated
+
+
+def _claims(answers: _Answers) -> list[Heard]:
+    """Return who leads: one, none, or against all rules two of one view."""
+    claims = [
+        one
+        for one in answers.by_slot.values()
+        if one.standing.is_leading
+        and one.standing.epoch == answers.epoch
+        and _is_normal_in(one.standing, one.standing.view)
+        and answers.normal_in(one.standing.view) >= answers.quorum
+    ]
+    view = max((one.standing.view for one in claims), default=0)
+    return [one for one in claims if one.standing.view == view]
+
+
+def _leader_of(standing: Standing) -> Leader:
+    return Leader(standing.name, standing.slot, standing.view, standing.view_since_us)
+
+
+def _confirmed_op(leader: Standing, quorum: int) -> int:
+    """Return how far a quorum has acknowledged the log to this primary, in its own view (N-2)."""
+    acked = [OpNumber(peer.durable_op or 0) for peer in leader.peers]
+    return quorum_op([OpNumber(leader.durable_op), *acked], quorum)
+
+
+def _last_primary(answers: _Answers) -> Leader | None:
+    """Return who led the last view that any of them was normal in."""
+    view = max(one.standing.log_view for one in answers.by_slot.values())
+    member = answers.members[view % len(answers.members)]
+    is_silent = member.slot not in answers.by_slot
+    silent_ms = answers.silence_ms(member.slot) if is_silent else None
+    return Leader(member.name, member.slot, view, silent_ms=silent_ms) if view else None
+
+
+def _strays(answers: _Answers) -> tuple[Stray, ...]:
+    """Return who was asked and is no member's business; they do not count."""
+    table = {member.address for member in answers.members}
+    return tuple(
+        Stray(
+            one.address, one.text if isinstance(one, Unheard) else _stranger(one.standing, answers)
+        )
+        for one in answers.others
+        if one.address not in table and not _is_to_join(one, answers.newest.standing.group_id)
+    )
+
+
+def _is_to_join(one: Asked, group_id: bytes) -> bool:
+    return isinstance(one, Heard) and is_to_join(one.standing, group_id)
+
+
+def _stranger(standing: Standing, answers: _Answers) -> str:
+    if not standing.members:
+        return f"{standing.name} is blank: it belongs to no group"
+    if standing.group_id != answers.newest.standing.group_id:
+        return f"{standing.name} belongs to group {standing.group_id.hex()[:8]}"
+    return f"this directory of {standing.name} was replaced: end it once the group has a primary"
+
+
+# ---------------------------------------------------------------- each member
+
+
+def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView:
+    standing = heard.standing
+    found = ReplicaView(
+        slot=member.slot,
+        name=member.name,
+        address=member.address,
+        incarnation=member.incarnation,
+        role=Part.PRIMARY if heard is leader else Part.NONE,
+        status=standing.status,
+        view=standing.view,
+        durable_op=standing.durable_op,
+        commit_op=standing.commit_op,
+        rtt_us=heard.took_us,
+        version=standing.version,
+        flags=tuple(word for word, holds in flags_of(standing).items() if holds),
+        text=standing.stopped,
+        clock_ms=standing.clock_ms if heard is leader else None,
+        repaired=standing.repaired,
+        repaired_ago_ms=_repaired_ago_ms(standing),
+        refused=standing.refused,
+        silence_ms=standing.silence_ms,
+        quorum_ms=standing.quorum_ms,
+        backoff_ms=standing.backoff_ms,
+        readable_level=standing.readable_level,
+    )
+    if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
+        return found
+    peer = _peer(leader.standing, member.slot) or PeerStanding(member.slot)
+    return as_backup(found, peer, leader.standing.head_op)
+
+
+def _repaired_ago_ms(standing: Standing) -> int | None:
+    """By the replica's own clock, then and now."""
+    if not standing.repaired:
+        return None
+    return max(0, standing.at_us - standing.repaired_at_us) // 1000
+
+
+def _peer(leader: Standing, slot: int) -> PeerStanding | None:
+    return next((peer for peer in leader.peers if peer.slot == slot), None)
+
+
+def _silent(
+    member: Member, answers: _Answers, leader: Heard | None, before: Heard | None
+) -> ReplicaView:
+    """Say of a member that did not answer why, and what was known last."""
+    found = ReplicaView(member.slot, member.name, member.address, member.incarnation, Part.UNKNOWN)
+    there = next((one for one in answers.others if one.address == member.address), None)
+    replace = msgspec.structs.replace
+    if isinstance(there, Heard) and not there.standing.members:
+        return as_blank(found, there.standing, answers.epoch)
+    if isinstance(there, Heard) and there.standing.status == Status.LEARNER:
+        return replace(found, role=Part.NONE, status=Status.LEARNER, version=there.standing.version)
+    fault = answers.fault_of(member.slot)
+    if fault:
+        found = replace(found, trouble=SET_BACK, text=fault)
+    elif isinstance(there, Heard):
+        found = replace(found, trouble="other_replica", text=_stranger(there.standing, answers))
+    elif there is not None:
+        found = replace(found, trouble=there.trouble, text=there.text)
+    else:
+        found = replace(found, trouble="not_asked", text=f"{member.address} was not asked in time")
+    return replace(found, last_known=_last_known(member, answers, leader, before))
+
+
+def _last_known(
+    member: Member, answers: _Answers, leader: Heard | None, before: Heard | None
+) -> LastKnown | None:
+    peer = _peer(leader.standing, member.slot) if leader is not None else None
+    acked_op = peer.durable_op if peer is not None else None
+    known = LastKnown(answers.silence_ms(member.slot), durable_op=acked_op)
+    if before is not None:
+        said = before.standing
+        age_ms = max(0, answers.newest.at_us - before.at_us) // 1000
+        known = LastKnown(
+            age_ms=age_ms if known.age_ms is None else min(age_ms, known.age_ms),
+            view=said.view,
+            durable_op=max(said.durable_op, known.durable_op or 0),
+            commit_op=said.commit_op,
+            version=said.version,
+        )
+    return known if known != LastKnown() else None
+
+
+# ---------------------------------------------------------------- the verdict
+
+
+def _why_nobody_leads(answers: _Answers, claims: Sequence[Heard]) -> Reason:
+    if claims:
+        who = " and ".join(sorted(claim.standing.name for claim in claims))
+        text = f"{who} lead view {claims[0].standing.view} at once, which must never be"
+        return Reason(ReasonCode.TWO_PRIMARIES, text)
+    count, size, quorum = len(answers.by_slot), len(answers.members), answers.quorum
+    said = f"{count} of {size} {'answers' if count == 1 else 'answer'}"
+    if count < quorum:
+        return Reason(ReasonCode.NO_QUORUM, f"no quorum ({said}, {quorum} needed)")
+    for one in answers.by_slot.values():
+        if one.standing.undecided is not None:
+            text = f"no primary, for op {one.standing.undecided.op:,} can be read by none of them"
+            return Reason(ReasonCode.UNDECIDED, text)
+    return Reason(ReasonCode.NO_PRIMARY, f"no primary ({said}, and none leads a quorum of them)")
+
+
+def _not_founded(asked: Sequence[Asked]) -> GroupView:
+    """Return what there is of a group without a table. A lone engine's id is not the group's."""
+    heard = [one for one in asked if isinstance(one, Heard)]
+    first = heard[0].standing
+    replicas = tuple(
+        ReplicaView(
+            slot=slot,
+            name=one.standing.name,
+            address=one.address,
+            incarnation=b"",
+            role=Part.NONE,
+            status=one.standing.status,
+            rtt_us=one.took_us,
+            version=one.standing.version,
+            flags=(HAS_LOG,) if one.standing.has_log else (),
+        )
+        for slot, one in enumerate(heard)
+    )
+    return GroupView(
+        cluster=first.cluster,
+        group_id=max((s.standing.group_id for s in heard if not s.standing.has_log), default=b""),
+        state=State.UNAVAILABLE,
+        reasons=(Reason(ReasonCode.NOT_INITIALISED, "not initialised"),),
+        epoch=0,
+        quorum=0,
+        answering=len(heard),
+        spare=0,
+        primary=None,
+        last_primary=None,
+        confirmed_op=None,
+        commit_op=None,
+        seen_at_us=heard[0].at_us,
+        seen_through=first.name,
+        replicas=replicas,
+        strays=tuple(Stray(one.address, one.text) for one in asked if isinstance(one, Unheard)),
+        planned=first.named,
+    )

@@ -1,0 +1,53 @@
+"""Add the open and the held runs to the view of a group, for `fusee cluster status`.
+
+No other command asks for them. Held runs must not stop a drain, a failover or a restart, because
+those are how an operator deploys the code that releases them (AD-10).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.admin.messages import AskCount, Counted, decode_answer, encode_message
+from fusee.admin.status.group_view import Reason, ReasonCode, RunCounts, State
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.wire.admin_messages import RunsAnswer, RunsRequest
+from fusee.wire.frame import BadFrame
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import GroupView
+    from fusee.io.net.tls import Tls
+
+COUNT_S = 3.0
+"""How long the primary may take. It reads each open run, and its event loop may be blocked."""
+_OPEN_BY_REASON = "status = 'running' GROUP BY held"
+
+
+async def with_run_counts(view: GroupView, tls: Tls | None) -> GroupView:
+    """Return the view with its runs, degraded if some are held.
+
+    The view is unchanged if there is no primary, or if the primary does not count in time.
+    """
+    primary = None if view.primary is None else view.named(view.primary.replica)
+    runs = None if primary is None else await _count_runs(primary.address, tls)
+    if runs is None or not runs.held:
+        return replace(view, runs=runs)
+    count = sum(runs.held.values())
+    reason = Reason(ReasonCode.RUNS_HELD, f"{count:,} {'run' if count == 1 else 'runs'} held")
+    return replace(view, runs=runs, state=State.DEGRADED, reasons=(*view.reasons, reason))
+
+
+async def _count_runs(address: str, tls: Tls | None) -> RunCounts | None:
+    request = RunsRequest(encode_message(AskCount(_OPEN_BY_REASON)))
+    try:
+        reply = await ask(address, request, tls, COUNT_S)
+        answer = decode_answer(reply.body) if isinstance(reply, RunsAnswer) else None
+    except (NoAnswer, BadFrame):
+        return None
+    if not isinstance(answer, Counted):
+        return None  # An older release, or an engine that is closing.
+    groups = answer.count.groups
+    held = {reason: count for reason, count in groups.items() if reason is not None}
+    return RunCounts(answer.count.total, dict(sorted(held.items())))

@@ -1,0 +1,96 @@
+"""`fusee cluster grow`: a group of one becomes three, and one of three five, while it goes on."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.grow import members_since, slots_of
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.cli.cluster.learners import (
+    DISK_S,
+    learning_timeout_option,
+    standing_at,
+    until_led,
+    until_members,
+)
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.group_target import (
+    GroupTarget,
+    failure_of_call,
+    founded,
+    group_options,
+    parse_addresses,
+)
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, print_json
+from fusee.wire.admin_messages import Grow
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import GroupView
+    from fusee.log.superblock import Member
+
+
+@click.command("grow")
+@click.option(
+    "--with",
+    "addresses",
+    required=True,
+    multiple=True,
+    metavar="ADDRESS",
+    callback=parse_addresses,
+    help="Where a new one waits, started on an empty directory. Two of them: repeat it, or separate"
+    " by commas.",
+)
+@learning_timeout_option
+@output_option
+@group_options
+def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s: float) -> None:
+    """Take two blank replicas into the group: one becomes three, three become five.
+
+    The group goes on meanwhile. Done (0) is said when the new members hold its log and one of them
+    all leads. The same command goes on with what was cut off.
+    """
+    view = founded(target.look())
+    target = target.of(view)
+    try:
+        members, now = asyncio.run(_grow(target, view, addresses, timeout_s))
+    except CannotJoin as error:
+        raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+    except NoAnswer as error:
+        raise failure_of_call(error) from None
+    assert now.primary is not None
+    if output == JSON:
+        rows = [{"index": one.slot, "name": one.name, "address": one.address} for one in members]
+        print_json({"new": rows, "epoch": now.epoch, "primary": now.primary.replica})
+    else:
+        click.echo(
+            f"grown: {now.cluster} has {len(now.replicas)} replicas since epoch {now.epoch};"
+            f" {now.primary.replica} leads view {now.primary.view}"
+        )
+
+
+async def _grow(
+    target: GroupTarget, view: GroupView, addresses: tuple[str, ...], timeout_s: float
+) -> tuple[tuple[Member, ...], GroupView]:
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    new = [await standing_at(target, address) for address in addresses]
+    members = members_since(view, new)
+    epoch = view.epoch
+    if not members:
+        rows = [
+            await teach(view, slot, said, partial(ask, at, tls=target.tls, timeout_s=DISK_S))
+            for slot, said, at in zip(slots_of(view, new), new, addresses, strict=True)
+        ]
+        members = tuple(sorted(rows, key=lambda row: row.slot))
+
+        def question(now: GroupView, within_ms: int) -> Grow:
+            return Grow(now.group_id, now.epoch, members, within_ms)
+
+        names = " and ".join(one.name for one in members)
+        epoch = await until_members(target, f"{names} are", question, deadline)
+    return members, await until_led(target, addresses, epoch, deadline)

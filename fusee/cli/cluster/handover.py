@@ -1,0 +1,142 @@
+"""Asking for another primary, and waiting until there is one: for `failover` and `drain`."""
+
+from __future__ import annotations
+
+import asyncio
+import getpass
+import os
+import socket
+import time
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.plans.failover import outcome_of
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
+from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.group_target import failure_of_call
+from fusee.cli.options import Seconds, waiting_option
+from fusee.wire.admin_messages import GRACE_MS_MAX, Begun, Drain, HandOver, LeaveView, No
+from fusee.wire.hello import TEXT_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.admin.plans.failover import Move
+    from fusee.admin.status.group_view import GroupView, Leader, ReplicaView
+    from fusee.cli.group_target import GroupTarget
+    from fusee.wire.admin_messages import CutOff
+
+_AGAIN_S = 0.01
+
+lead_timeout_option = waiting_option("How long to wait for the new primary.", 10.0)
+grace_option = click.option(
+    "--grace",
+    "grace_s",
+    type=Seconds(0, GRACE_MS_MAX / 1000),
+    default=HANDOVER_GRACE_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long running step functions may take to end before; nothing new begins meanwhile.",
+)
+
+
+def asker() -> str:
+    """Return who runs this command, for the history of the group."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # Containers run users without a name.
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"[:TEXT_MAX]
+
+
+def note(text: str) -> None:
+    """Tell what happens, with the time: on stderr, for the answer is the outcome."""
+    at = datetime.now(UTC).strftime("%H:%M:%S.%f")[:-3]
+    click.echo(f"{at}  {text}", err=True)
+
+
+async def hand_over(
+    target: GroupTarget, view: GroupView, move: Move, *, grace_s: float, timeout_s: float
+) -> tuple[Leader, tuple[CutOff, ...]]:
+    """Have the primary hand over, once the functions that run have ended or the grace has.
+
+    Return who leads then, and which functions were cut off. Fails with 5, 6 or 7.
+    """
+    question = HandOver(view.group_id, move.view, move.to.slot, round(grace_s * 1000), asker())
+    note(f"{move.primary.name} is asked to hand over to {move.to.name}, at op {move.head_op:,}")
+    cut_off: tuple[CutOff, ...] = ()
+    answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
+    try:
+        answer = await ask(move.primary.address, question, target.tls, answer_s)
+    except NoAnswer as error:
+        if not error.was_sent:
+            raise failure_of_call(error) from None
+        note(f"{error}: it may have heard")  # What came of it shows in the views.
+    else:
+        if isinstance(answer, No):
+            raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
+        if isinstance(answer, Begun):
+            cut_off = answer.cut_off
+            _tell_cut_off(move, answer)
+    return await until_ended(target, view, move.view, move.head_op, timeout_s), cut_off
+
+
+def _tell_cut_off(move: Move, begun: Begun) -> None:
+    for one in begun.cut_off:
+        note(f"step '{one.step}' of run {one.run} was cut off, and runs again")
+    if begun.note:
+        note(f"{move.primary.name}: {begun.note}")
+
+
+async def set_drained(
+    target: GroupTarget, view: GroupView, replica: ReplicaView, *, is_drained: bool
+) -> None:
+    """Have a replica not lead, or let it lead again. Fails with 5, 7 or 8."""
+    try:
+        answer = await ask(replica.address, Drain(view.group_id, is_drained), target.tls)
+    except NoAnswer as error:
+        raise failure_of_call(error) from None
+    if isinstance(answer, No):
+        raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
+
+
+async def suspect(target: GroupTarget, view: GroupView, members: Sequence[ReplicaView]) -> None:
+    """Have backups leave the view they are in, as if its primary had been silent for long."""
+
+    async def one(member: ReplicaView) -> None:
+        question = LeaveView(view.group_id, member.view or 0, asker())
+        try:
+            answer = await ask(member.address, question, target.tls)
+        except NoAnswer as error:
+            note(str(error))
+            return
+        told = answer.text if isinstance(answer, No) else f"{member.name} suspects its primary"
+        note(told)
+
+    await asyncio.gather(*(one(member) for member in members))
+
+
+async def until_ended(
+    target: GroupTarget, view: GroupView, ended_view: int, head_op: int, timeout_s: float
+) -> Leader:
+    """Return who leads once a view is over and a quorum has its log. Fails with 6."""
+    deadline = time.monotonic() + timeout_s
+    addresses = [replica.address for replica in view.replicas]
+    while True:
+        now = judge(await ask_group(addresses, target.tls), group_id=view.group_id)
+        leader = outcome_of(now, ended_view, head_op) if now is not None else None
+        if now is not None and leader is not None:
+            note(f"{leader.replica} leads view {leader.view}; a quorum has op {now.confirmed_op:,}")
+            return leader
+        if time.monotonic() >= deadline:
+            raise CommandFailed(
+                ExitCode.UNKNOWN,
+                f"not known yet: no view after {ended_view} has a primary with a quorum within"
+                f" {timeout_s:g} s. It may still come."
+                f"\nfollow: fusee cluster failover --follow {ended_view}",
+            )
+        await asyncio.sleep(_AGAIN_S)

@@ -1,0 +1,135 @@
+"""`fusee cluster init`: blank replicas become a group, once.
+
+    every replica reserved ──> every replica gets the table of members ──> one of them leads
+
+A crash between any two steps leaves what the same command finishes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.plans.init import CannotFound, carry_out, plan_abort, plan_founding, refused
+from fusee.admin.status.evaluate import judge
+from fusee.admin.status.poll import NoAnswer, ask, ask_group
+from fusee.admin.status.replies import Heard
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.group_target import GroupTarget, failure_of_call, nobody_answers, seeded_options
+from fusee.cli.options import output_option, waiting_option
+from fusee.cli.output import JSON, print_json
+from fusee.offline.directory import read_superblock
+from fusee.wire.admin_messages import Release, Released
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.admin.plans.init import Plan
+    from fusee.admin.status.group_view import GroupView
+    from fusee.admin.status.replies import Asked
+
+FOUND_S = 10.0
+"""How long a replica may take to answer: all are needed, and some of it waits for their disks."""
+AGAIN_S = 0.05
+
+
+@click.command("init")
+@click.option(
+    "--from",
+    "log_of",
+    metavar="REPLICA|DIR",
+    help="Begin with the log of this replica, whose engine ran alone before. It gets slot 0."
+    " Or of who has this directory open.",
+)
+@click.option("--abort", is_flag=True, help="Undo an init that did not come to its end.")
+@waiting_option("How long to wait until one of them leads.", 30.0)
+@output_option
+@seeded_options
+def init(
+    target: GroupTarget, output: str, log_of: str | None, abort: bool, timeout_s: float
+) -> None:
+    """Make blank replicas a group: --seed for each, in the order of their slots.
+
+    All of them must answer. What was cut off is finished by the same command; until the first
+    replica has joined it can be undone by --abort.
+    """
+    if not target.seeds:
+        raise click.UsageError("name the replicas: --seed ADDRESS for each")
+    try:
+        if abort:
+            asyncio.run(_abort(target))
+        else:
+            asyncio.run(_init(target, output, log_of, timeout_s))
+    except CannotFound as error:
+        raise CommandFailed(ExitCode.REFUSED, str(error)) from None
+    except NoAnswer as error:
+        raise failure_of_call(error) from None
+
+
+async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s: float) -> None:
+    asked = await ask_group(target.seeds, target.tls, FOUND_S)
+    if judge(asked) is None:
+        raise nobody_answers(asked)
+    if log_of is not None:
+        log_of = _replica_of(log_of, asked)
+    plan = plan_founding(target.seeds, asked, os.urandom(16), log_of)
+    _say(output, f"group {plan.group_id.hex()} of cluster {plan.cluster}")
+    for place in plan.places:
+        _say(output, f"  slot {place.slot}  {place.name}  {place.address}")
+    table = await carry_out(plan, lambda address, asked: ask(address, asked, target.tls, FOUND_S))
+    view = await _until_led(target, plan, timeout_s)
+    assert view.primary is not None
+    if output == JSON:
+        members = [{"index": one.slot, "name": one.name, "address": one.address} for one in table]
+        print_json({"id": plan.group_id.hex(), "members": members, "primary": view.primary.replica})
+    else:
+        click.echo(f"initialised: {view.primary.replica} leads view {view.primary.view}")
+
+
+def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
+    """Return the name of the replica that is named, or has a directory of this machine open."""
+    standings = [one.standing for one in asked if isinstance(one, Heard)]
+    if any(one.name == log_of for one in standings) or not Path(log_of).is_dir():
+        return log_of
+    incarnation = read_superblock(Path(log_of)).incarnation
+    for one in standings:
+        if one.incarnation == incarnation:
+            return one.name
+    raise CannotFound(f"none of them has {log_of} open: start its application as a replica first")
+
+
+async def _until_led(target: GroupTarget, plan: Plan, timeout_s: float) -> GroupView:
+    """Wait until a quorum holds one log. The replicas open their directories meanwhile."""
+    deadline = time.monotonic() + timeout_s
+    addresses = [*target.seeds, *(place.address for place in plan.places)]
+    while True:
+        view = judge(await ask_group(addresses, target.tls), group_id=plan.group_id)
+        if view is not None and view.primary is not None:
+            return view
+        if time.monotonic() >= deadline:
+            raise CommandFailed(
+                ExitCode.UNKNOWN,
+                f"the group is founded, and nobody leads it yet after {timeout_s:g} s. Can the"
+                " replicas reach each other at the addresses above? See: fusee cluster status",
+            )
+        await asyncio.sleep(AGAIN_S)
+
+
+async def _abort(target: GroupTarget) -> None:
+    reserved = plan_abort(target.seeds, await ask_group(target.seeds, target.tls, FOUND_S))
+    for one in reserved:
+        answer = await ask(one.address, Release(one.standing.group_id), target.tls, FOUND_S)
+        if not isinstance(answer, Released):
+            raise refused(answer)
+        click.echo(f"{one.standing.name} is blank again")
+    if not reserved:
+        click.echo("nothing was reserved")
+
+
+def _say(output: str, text: str) -> None:
+    click.echo(text, err=output == JSON)

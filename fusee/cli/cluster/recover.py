@@ -1,0 +1,239 @@
+"""`fusee cluster recover`: the log of a group that has lost its quorum for ever goes on."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from fusee.admin.plans.recover import CannotRecover, look_ahead
+from fusee.admin.status.poll import ask_group
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
+from fusee.cli.cluster.status_output import time_of
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.group_target import GroupTarget, seeded_options
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
+from fusee.io.disk.new_directory import check_new
+from fusee.io.wal.read_only import Remains, WholeLog, read_remains
+from fusee.log.superblock import Origin
+from fusee.offline.clone import Copied, copy_directory, cover
+from fusee.offline.directory import closed_directory
+from fusee.vr.quorum import quorum_size
+from fusee.vr.reconfig.members import is_replaced
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.admin.plans.recover import Outlook
+    from fusee.admin.status.replies import Asked
+
+_COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
+_NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
+
+
+@click.command("recover")
+@click.argument(
+    "directories", metavar="DIR...", nargs=-1, required=True, type=click.Path(path_type=Path)
+)
+@click.option(
+    "--to",
+    metavar="NEWDIR",
+    type=click.Path(path_type=Path),
+    help="Where to make the directory that goes on; nothing may be there yet.",
+)
+@click.option("--accept-data-loss", is_flag=True, help="Do it; without this it is only shown.")
+@output_option
+@seeded_options
+def recover(
+    target: GroupTarget,
+    output: str,
+    directories: tuple[Path, ...],
+    to: Path | None,
+    accept_data_loss: bool,
+) -> None:
+    """Go on with what is left of a group that has lost its quorum for ever.
+
+    DIR... are all directories of its replicas that can still be had, none of them open. The newest
+    log is copied to NEWDIR, as that of an engine that runs alone, under a new identity: no
+    replica of the old group can come back into it. The old directories stay as they are.
+
+    First it shows what may be lost. It refuses while a quorum could still be had.
+    """
+    if accept_data_loss != (to is not None):
+        raise click.UsageError("--accept-data-loss and --to NEWDIR belong together")
+    if to is not None:
+        check_new(to)
+    with ExitStack() as stack:
+        remains = _read_all(stack, directories)
+        try:
+            outlook = look_ahead(remains, asyncio.run(_ask_members(target, remains)))
+        except CannotRecover as error:
+            raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+        if output != JSON:
+            _show(outlook, remains, output)
+        copied = None if to is None else _carry_out(to, outlook, remains)
+    if output == JSON:
+        print_json(_document(outlook, remains, copied))
+    if copied is None:
+        raise CommandFailed(
+            ExitCode.REFUSED,
+            "nothing was changed. To go on with this log: the same command with --to NEWDIR"
+            " --accept-data-loss",
+        )
+    if output != JSON:
+        name = _name_of(remains[outlook.best])
+        click.echo(f"recovered: {copied.path}, group {copied.group_id.hex()}")
+        click.echo(
+            f"Open it as {name}'s, alone, or with replicas on empty directories and then: fusee"
+            f" cluster init --from {name}. Never start a replica on an old directory again",
+            err=True,
+        )
+
+
+def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, Remains]:
+    """Read all directories that can be read, and keep them closed; say which cannot."""
+    remains: dict[str, Remains] = {}
+    for path in dict.fromkeys(directories):
+        device = stack.enter_context(closed_directory(path))
+        click.echo(f"reading {path}, all of it", err=True)  # A long log takes minutes.
+        try:
+            remains[str(path)] = cover(path, read_remains(device))
+        except (DirectoryRefused, AcknowledgedDataLost) as error:
+            click.echo(f"{path} is of no use: {error}", err=True)
+    if not remains:
+        raise CommandFailed(
+            ExitCode.REFUSED, "no log can be had here. Is there another directory, or a backup?"
+        )
+    return remains
+
+
+async def _ask_members(target: GroupTarget, remains: dict[str, Remains]) -> Sequence[Asked]:
+    """Ask all who were members by any of the directories, and whoever else is named."""
+    known = [one.address for log in remains.values() for one in log.superblock.members]
+    return await ask_group([*target.seeds, *dict.fromkeys(known)], target.tls)
+
+
+def _carry_out(to: Path, outlook: Outlook, remains: dict[str, Remains]) -> Copied:
+    best = remains[outlook.best]
+    others = {path: log for path, log in remains.items() if path != outlook.best}
+    origin = Origin("recovered", time.time_ns() // 1000, outlook.group_id)
+    refusals: list[DirectoryRefused] = []
+    for path, owner in {outlook.best: best, **others}.items():
+        batches = best.batches(list(others.values()))
+        try:
+            log = WholeLog(owner.superblock, best.begin, batches)
+            return copy_directory(to, Path(path), log, origin)
+        except DirectoryRefused as error:
+            refusals.append(error)
+        if not best.begin.op:
+            break  # No run store was needed, so that of another replica does not help.
+    raise refusals[0]
+
+
+# ---------------------------------------------------------------- what is shown
+
+
+def _name_of(log: Remains) -> str:
+    own = log.superblock.own
+    return "(replaced)" if own is None or is_replaced(log.superblock) else own.name
+
+
+def _show(outlook: Outlook, remains: dict[str, Remains], output: str) -> None:
+    rows = [
+        (
+            "*" if path == outlook.best else "",
+            _name_of(log),
+            path,
+            str(log.epoch),
+            str(log.log_view),
+            f"{log.log.head.op:,}",
+            f"{log.commit_op:,}",
+            timestamp(time_of(log.end.ts_us)) if log.end.ts_us else "-",
+        )
+        for path, log in remains.items()
+    ]
+    if output == TSV:
+        print_tsv(("MARK", *_COLUMNS[1:]), rows)
+        return
+    count = len(outlook.members)
+    click.echo(
+        f"group {outlook.group_id.hex()}, epoch {outlook.epoch}: {quorum_size(count)} of {count}"
+        f" replicas are needed ({', '.join(one.name for one in outlook.members)})\n"
+    )
+    print_table(_COLUMNS, rows, numbers=_NUMBERS)
+    click.echo()
+    for line in outlook.missing:
+        click.echo(line)
+    if outlook.missing:
+        click.echo("Make sure that they are gone: who does not answer may run all the same.\n")
+    for line in _lines_of(outlook):
+        click.echo(line)
+
+
+def _lines_of(outlook: Outlook) -> list[str]:
+    """Say what is kept and what may be lost."""
+    commit_us, last_us = outlook.commit_us, outlook.last_us
+    lines = [
+        "kept: all that this replica knew to be committed, up to op"
+        f" {outlook.commit_op:,}{_moment(commit_us)}"
+    ]
+    if outlook.last_op > outlook.commit_op:
+        lines.append(
+            "kept as well, though perhaps never committed: what follows up to op"
+            f" {outlook.last_op:,}{_moment(last_us)}"
+        )
+    since = f" since {timestamp(time_of(commit_us))}" if commit_us else ""
+    lines.append(
+        f"may be lost: whatever else the group has acknowledged{since}. Steps whose results are"
+        " lost run again, with the same keys"
+    )
+    if outlook.damaged_op is not None:
+        lines.append(
+            f"lost: op {outlook.damaged_op:,} and all behind it; it is damaged in every directory"
+            " given here. Is there another one?"
+        )
+    if outlook.is_end_unclear:
+        lines.append("may be lost: the end of this log, which cannot be read")
+    return lines
+
+
+def _moment(at_us: int | None) -> str:
+    if not at_us:
+        return ""
+    age_us = max(0, time.time_ns() // 1000 - at_us)
+    return f", of {timestamp(time_of(at_us))} ({duration(age_us)} ago)"
+
+
+def _document(
+    outlook: Outlook, remains: dict[str, Remains], copied: Copied | None
+) -> dict[str, Any]:
+    logs = [
+        {
+            "directory": path,
+            "name": _name_of(log),
+            "epoch": log.epoch,
+            "log_view": log.log_view,
+            "head_op": log.log.head.op,
+            "commit_op": log.commit_op,
+        }
+        for path, log in remains.items()
+    ]
+    new = None if copied is None else {"directory": str(copied.path), "id": copied.group_id.hex()}
+    return {
+        "id": outlook.group_id.hex(),
+        "epoch": outlook.epoch,
+        "directories": logs,
+        "newest": outlook.best,
+        "kept_op": outlook.last_op,
+        "kept_until": time_of(outlook.last_us) if outlook.last_us else None,
+        "certain_op": outlook.commit_op,
+        "certain_until": time_of(outlook.commit_us) if outlook.commit_us else None,
+        "damaged_op": outlook.damaged_op,
+        "missing": outlook.missing,
+        "recovered": new,
+    }

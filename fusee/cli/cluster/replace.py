@@ -1,0 +1,110 @@
+"""`fusee cluster replace`: a replica on a new disk takes the slot of one that is lost."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.replace import check_again, check_old, successor_of
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.base.addresses import join_address, split_address
+from fusee.cli.cluster.learners import (
+    DISK_S,
+    learning_timeout_option,
+    standing_at,
+    until_led,
+    until_members,
+)
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.group_target import (
+    GroupTarget,
+    failure_of_call,
+    founded,
+    group_options,
+    no_replica,
+)
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, print_json
+from fusee.wire.admin_messages import Replace
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import GroupView
+    from fusee.log.superblock import Member
+
+
+@click.command("replace")
+@click.argument("replica", metavar="REPLICA")
+@click.option(
+    "--with",
+    "address",
+    required=True,
+    metavar="ADDRESS",
+    help="Where the new one waits, started on an empty directory.",
+)
+@click.option("--yes", is_flag=True, help="Also if the old replica answers.")
+@learning_timeout_option
+@output_option
+@group_options
+def replace(
+    target: GroupTarget, output: str, replica: str, address: str, yes: bool, timeout_s: float
+) -> None:
+    """Let a blank replica take the place of one whose directory is lost.
+
+    Done (0) is said when one of the new members leads: then the old one is needed no more. The same
+    command goes on with what was cut off.
+    """
+    try:
+        address = join_address(*split_address(address))
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--with") from None
+    view = founded(target.look())
+    target = target.of(view)
+    try:
+        member, epoch = asyncio.run(take_in(target, view, replica, address, yes, timeout_s))
+    except CannotJoin as error:
+        raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+    except NoAnswer as error:
+        raise failure_of_call(error) from None
+    if any(one.incarnation == member.incarnation for one in view.replicas):
+        click.echo(f"note: {member.name} was a member already; nothing was changed", err=True)
+    if output == JSON:
+        print_json({"replica": member.name, "address": member.address, "epoch": epoch})
+    else:
+        click.echo(f"replaced: {member.name} at {member.address} is a member since epoch {epoch}")
+
+
+async def take_in(
+    target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, timeout_s: float
+) -> tuple[Member, int]:
+    """Return the new member, and since which epoch it is one.
+
+    Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
+    """
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    member, epoch = await _decided(target, view, name, address, is_sure, deadline)
+    # Until then the old one may have what the others lack, and whoever hears "done" ends it (M-6).
+    await until_led(target, (address,), epoch, deadline)
+    return member, epoch
+
+
+async def _decided(
+    target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, deadline: float
+) -> tuple[Member, int]:
+    new = await standing_at(target, address)
+    there = successor_of(view, name, new)
+    if there is not None:
+        return there, new.epoch  # It was done before.
+    old = view.named(name)
+    if old is None:
+        raise no_replica(view, name)
+    check_old(view, old, new, is_sure=is_sure)
+    member = await teach(view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S))
+
+    def question(now: GroupView, within_ms: int) -> Replace:
+        check_again(now, old, new, member, is_sure=is_sure)
+        return Replace(now.group_id, now.epoch, member, within_ms)
+
+    return member, await until_members(target, f"{name} is", question, deadline)

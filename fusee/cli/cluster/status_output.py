@@ -1,0 +1,336 @@
+"""How a group is shown: header, a line for each replica, and what to do next.
+
+What is known from before ends with `?`, an unknown value is `?`, one that does not apply `-`.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from fusee.admin.plans.upgrade import target_level
+from fusee.admin.status.group_view import (
+    RESERVED,
+    SET_BACK,
+    GroupView,
+    LastKnown,
+    Part,
+    ReasonCode,
+    State,
+)
+from fusee.admin.status.replies import Unheard
+from fusee.cli.cluster.advice import on_finishing, on_founding, on_newcomers
+from fusee.cli.exit_codes import ExitCode
+from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
+from fusee.wire.admin_messages import Status
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.admin.status.group_view import Leader, Newcomer, ReplicaView, RunCounts
+    from fusee.admin.status.replies import Asked
+
+JSON_FORMAT = 1
+"""Of the document of `cluster status`. Keys are only ever added."""
+
+COLUMNS = (
+    " ", "REPLICA", "ADDRESS", "ROLE", "STATUS", "VIEW", "DURABLE", "COMMIT", "LAG", "RTT",
+    "VERSION", "SEEN",
+)  # fmt: skip
+WIDE = ("LAG_OPS", "LAG_BYTES", "SILENCE_MS", "QUORUM_MS")
+NUMBERS = ("VIEW", "DURABLE", "COMMIT", "LAG", "RTT", "SEEN", *WIDE)
+
+EXITS = {
+    State.HEALTHY: ExitCode.OK,
+    State.DEGRADED: ExitCode.DEGRADED,
+    State.UNAVAILABLE: ExitCode.UNAVAILABLE,
+}
+
+
+def time_of(at_us: int) -> datetime:
+    """Return a time that came as microseconds since 1970."""
+    return datetime.fromtimestamp(at_us / 1e6, UTC)
+
+
+def print_group(view: GroupView, *, is_wide: bool) -> None:
+    """Print a group for people."""
+    pairs = _header(view)
+    width = max(len(left) for _, left, _, _ in pairs) + 5
+    for name, left, other, right in pairs:
+        click.echo(f"{name:<8}  {left:<{width}}{other:<6}  {right}".rstrip())
+    click.echo()
+    print_replicas(view.replicas, is_wide=is_wide)
+    advice = advice_on(view)
+    if advice:
+        click.echo()
+    for line in advice:
+        click.echo(line)
+    repairs = repairs_of(view)
+    if repairs:
+        click.echo()
+    for line in repairs:
+        click.echo(line)
+
+
+def repairs_of(view: GroupView) -> list[str]:
+    """Return which disks had damage that is gone: one that does so again should be replaced."""
+    return [
+        f"{replica.name}: damage found on its disk and repaired: {replica.repaired}, last"
+        f" {_age(replica.repaired_ago_ms)} ago"
+        for replica in view.replicas
+        if replica.repaired_ago_ms is not None
+    ]
+
+
+def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
+    identity = f" ({view.group_id.hex()[:8]})" if view.is_initialised else ""
+    # Without a primary the first reason says it all; each replica's is in the table.
+    reasons = view.reasons[:1] if view.primary is None else view.reasons
+    why = f": {', '.join(reason.text for reason in reasons)}" if reasons else ""
+    pairs = [("cluster", view.cluster + identity, "state", f"{view.state}{why}")]
+    if not view.is_initialised:
+        return pairs
+    spare = f"{view.spare or 'none'} to spare"
+    primary, last = view.primary, view.last_primary
+    if primary is not None:
+        quorum = f"{view.quorum} of {len(view.replicas)}, {spare}"
+        pairs.append(("primary", _leader_text(primary, view.seen_at_us), "quorum", quorum))
+    else:
+        pairs.append(("primary", "none known", "last" if last else "", _past_text(last)))
+    at_least = "" if primary is not None else "at least "
+    at = timestamp(time_of(view.seen_at_us))
+    seen = f"{at} through {view.seen_through}"
+    pairs.append(("commit", f"{at_least}{view.commit_op:,}", "seen", seen))
+    pairs.append(("format", _level_text(view), "waits", _silence_text(view)))
+    if primary is not None:
+        pairs.append(("runs", *_runs_cells(view.runs)))
+    return pairs
+
+
+def _runs_cells(runs: RunCounts | None) -> tuple[str, str, str]:
+    if runs is None:
+        return "?", "held", "? (the primary has not counted them)"
+    held = ", ".join(f"{count:,} {reason}" for reason, count in runs.held.items())
+    return f"{runs.open:,} open", "held", held or "none"
+
+
+def _level_text(view: GroupView) -> str:
+    is_upgrading = target_level(view) > view.format_level
+    return f"level {view.format_level}{', upgrade not finalized' if is_upgrading else ''}"
+
+
+def _silence_text(view: GroupView) -> str:
+    """Say how long the group waits for a silent primary, and whether back-off is the reason."""
+    silence_ms = max(one.silence_ms or 0 for one in view.replicas)
+    if not silence_ms:
+        return "?"
+    is_backoff = any(one.backoff_ms == silence_ms for one in view.replicas)
+    why = " (back-off after a pause)" if is_backoff else ""
+    return f"{duration(silence_ms * 1000)} for a silent primary{why}"
+
+
+def _leader_text(primary: Leader, now_us: int) -> str:
+    text = f"{primary.replica}, view {primary.view}"
+    if not primary.since_us:
+        return text
+    return f"{text}, for {_age(max(0, now_us - primary.since_us) // 1000)}"
+
+
+def _past_text(last: Leader | None) -> str:
+    if last is None:
+        return ""
+    until = "" if last.silent_ms is None else f", until {_age(last.silent_ms)} ago"
+    return f"{last.replica}, view {last.view}{until}"
+
+
+# ---------------------------------------------------------------- the table
+
+
+def print_replicas(
+    replicas: Sequence[ReplicaView], *, is_tsv: bool = False, is_wide: bool = False
+) -> None:
+    """Print a line for each replica."""
+    columns = COLUMNS + WIDE if is_wide else COLUMNS
+    rows = [_row(one) + _wide(one) if is_wide else _row(one) for one in replicas]
+    if is_tsv:
+        print_tsv(("MARK", *columns[1:]), rows)
+    else:
+        print_table(columns, rows, numbers=NUMBERS)
+
+
+def _wide(replica: ReplicaView) -> tuple[str, ...]:
+    numbers = (replica.lag_ops, replica.lag_bytes, replica.silence_ms, replica.quorum_ms)
+    cells = tuple("?" if number is None else f"{number:,}" for number in numbers)
+    return ("-", "-", *cells[2:]) if replica.role is Part.PRIMARY else cells
+
+
+def _row(replica: ReplicaView) -> tuple[str, ...]:
+    if not replica.is_reachable:
+        known = replica.last_known or LastKnown()
+        return (
+            "!", replica.name, replica.address, "?", "unreachable", _past(known.view),
+            _past(known.durable_op), _past(known.commit_op), "?", "?",
+            f"{known.version}?" if known.version else "?",
+            "?" if known.age_ms is None else _age(known.age_ms),
+        )  # fmt: skip
+    mark = "*" if replica.role is Part.PRIMARY else " " if replica.does_its_part else "!"
+    status = " ".join((replica.status or "", *replica.flags))
+    return (
+        mark, replica.name, replica.address, str(replica.role), status, _now(replica.view),
+        _now(replica.durable_op), _now(replica.commit_op), _lag(replica),
+        duration(replica.rtt_us), replica.version or "?", "0s",
+    )  # fmt: skip
+
+
+def _now(number: int | None) -> str:
+    return "-" if number is None else f"{number:,}"
+
+
+def _past(number: int | None) -> str:
+    return "?" if number is None else f"{number:,}?"
+
+
+def _lag(replica: ReplicaView) -> str:
+    if replica.role is Part.PRIMARY:
+        return "-"
+    if replica.lag_ops is None:
+        return "?"
+    if replica.lag_ms is None:
+        return f"{replica.lag_ops:,} ops"
+    return duration(replica.lag_ms * 1000) if replica.lag_ms else "0 ms"
+
+
+def _age(age_ms: int) -> str:
+    if age_ms < 1000:
+        return f"{age_ms} ms"
+    return f"{age_ms // 1000}s" if age_ms < 180_000 else duration(age_ms * 1000)
+
+
+# ---------------------------------------------------------------- what to do
+
+
+def advice_on(view: GroupView) -> list[str]:
+    """Return what an operator does next; nothing for a healthy group."""
+    lines: list[str] = []
+    for replica in view.replicas:
+        if replica.text:
+            lines.append(f"{replica.name}: {visible(replica.text)}")
+        if replica.trouble == "connection_refused":
+            lines.append("    its process is gone or its port is closed: look at its log there")
+        if view.epoch and replica.status == Status.BLANK and RESERVED not in replica.flags:
+            when = "" if view.primary is not None else ", once the group has a primary"
+            lines += [
+                f"{replica.name} is on an empty directory: start it on its own one, if that is"
+                " still there. Do not run init.",
+                f"    If that directory is lost{when}: fusee cluster replace {replica.name} --with"
+                f" {replica.address}",
+            ]
+    if not view.is_initialised:
+        return [*lines, *on_founding(view)]
+    lines += [f"not a member, does not count: {stray.text}" for stray in view.strays]
+    lines += on_newcomers(view)
+    codes = {reason.code for reason in view.reasons}
+    if ReasonCode.RUNS_HELD in codes:
+        lines.append(
+            "Held runs go on once the primary runs code that fits them. To see which and why:"
+            " fusee runs list --status held"
+        )
+    gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
+    if ReasonCode.TWO_PRIMARIES in codes:
+        lines.append("Stop the application and report this: an invariant of Fusee is broken")
+    elif any(RESERVED in one.flags for one in view.replicas):
+        lines.append(on_finishing(view))
+    elif ReasonCode.NO_QUORUM in codes:
+        who = " or ".join(gone) or "the lost directories"
+        lines.append(f"Bring back {who}; nothing is lost while their disks are. Do not run init.")
+        lines.append("If they are gone for good, see: fusee cluster recover --help")
+    elif ReasonCode.UNDECIDED in codes:
+        lines.append("Bring back who is missing. To go on without that batch: fusee cluster decide")
+    elif ReasonCode.NO_PRIMARY in codes:
+        lines.append("A view change takes about a second at most: look again, or --watch 1")
+    elif codes - {ReasonCode.RUNS_HELD} and not view.spare:
+        remedy = f": bring back {' and '.join(gone)}" if gone else ""
+        lines.append(f"The next loss stops commits{remedy}")
+    return lines
+
+
+# ---------------------------------------------------------------- JSON
+
+
+def document_of(view: GroupView) -> dict[str, Any]:
+    """Return the JSON document of a group (docs/cli.md)."""
+    slots = {replica.name: replica.slot for replica in view.replicas}
+    reasons = [
+        {"code": reason.code, "text": reason.text}
+        | ({"replica": slots[reason.replica], "name": reason.replica} if reason.replica else {})
+        for reason in view.reasons
+    ]
+    return {
+        "format": JSON_FORMAT,
+        "cluster": {"name": view.cluster, "id": view.group_id.hex(), "epoch": view.epoch},
+        "format_level": view.format_level,
+        "state": view.state,
+        "reasons": reasons,
+        "quorum": {
+            "size": view.quorum,
+            "members": len(view.replicas),
+            "answering": view.answering,
+            "spare": view.spare,
+        },
+        "primary": _leader_document(view.primary),
+        "last_primary": _leader_document(view.last_primary),
+        "commit_op": view.commit_op,
+        "runs": None if view.runs is None else {"open": view.runs.open, "held": view.runs.held},
+        "observed": {"at": time_of(view.seen_at_us), "through": slots.get(view.seen_through)},
+        "replicas": [_replica_document(replica) for replica in view.replicas],
+        "strays": [{"address": stray.address, "text": stray.text} for stray in view.strays],
+        "newcomers": [_newcomer_document(one) for one in view.newcomers],
+    }
+
+
+def silence_document(asked: Sequence[Asked]) -> dict[str, Any]:
+    """Return the document of a group of which nobody answers."""
+    silent = [one for one in asked if isinstance(one, Unheard)]
+    reasons = [{"code": one.trouble, "address": one.address, "text": one.text} for one in silent]
+    return {"format": JSON_FORMAT, "state": State.UNAVAILABLE, "reasons": reasons}
+
+
+def _leader_document(leader: Leader | None) -> dict[str, Any] | None:
+    if leader is None:
+        return None
+    found = {"replica": leader.slot, "name": leader.replica, "view": leader.view}
+    since = {"since": time_of(leader.since_us)} if leader.since_us else {}
+    silent = {} if leader.silent_ms is None else {"silent_ms": leader.silent_ms}
+    return found | since | silent
+
+
+def _replica_document(replica: ReplicaView) -> dict[str, Any]:
+    found: dict[str, Any] = {
+        "index": replica.slot,
+        "name": replica.name,
+        "address": replica.address,
+        "reachable": replica.is_reachable,
+    }
+    known = replica.last_known
+    if not replica.is_reachable:
+        past: dict[str, Any] = {}
+        if known is not None:
+            age = {} if known.age_ms is None else {"age_s": known.age_ms // 1000}
+            past = age | _present(known, ("view", "durable_op", "commit_op", "version"))
+        return found | {"error": replica.trouble, "text": replica.text, "last_known": past}
+    numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
+    found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}
+    more = ("clock_ms", "repaired", "repaired_ago_ms", "refused", "silence_ms", "quorum_ms")
+    return found | _present(replica, (*numbers, "version", *more, "backoff_ms", "readable_level"))
+
+
+def _newcomer_document(one: Newcomer) -> dict[str, Any]:
+    found = {"index": one.slot, "name": one.name, "address": one.address, "status": one.status}
+    return found | {"awaited": one.is_awaited} | _present(one, ("lag_ops",))
+
+
+def _present(source: object, names: Sequence[str]) -> dict[str, Any]:
+    values = {name: getattr(source, name) for name in names}
+    return {name: value for name, value in values.items() if value is not None}

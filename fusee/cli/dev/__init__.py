@@ -1,0 +1,1 @@
+"""The `fusee dev` command."""

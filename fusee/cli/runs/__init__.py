@@ -1,0 +1,1 @@
+"""The `fusee runs` commands."""

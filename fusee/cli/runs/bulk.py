@@ -1,0 +1,204 @@
+"""One command for all runs of a query: each run is asked by itself, so many a second.
+
+Whatever is cut off is finished by the same command again: what it does to a run twice is done once.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from collections.abc import Callable, Container, Iterable
+from contextlib import redirect_stdout
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+import click
+import msgspec
+
+from fusee.admin.messages import AskCount, Counted, RefusalKind
+from fusee.base.durations import seconds
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
+from fusee.cli.options import SECONDS_MAX
+from fusee.cli.output import print_note, visible
+from fusee.cli.runs.list import Listing, is_there, parsed
+from fusee.search.expressions import as_of, text_of
+
+if TYPE_CHECKING:
+    from fusee.cli.runs.target import Target
+    from fusee.engine.projection.fold import RunKey
+
+F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
+_RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:(?:/|per )\s*([A-Za-z]+)\s*)?")
+_REFUSALS = (ExitCode.REFUSED, ExitCode.NOT_FOUND)
+_CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
+
+
+class Bulk(NamedTuple):
+    """Options of a command that may go to many runs."""
+
+    query: str
+    pause_s: float
+    is_agreed: bool
+
+
+def _query(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+    # In a script: a variable that is not set, perhaps before an ORDER BY.
+    if value is not None and parsed(value).where is None:
+        raise click.BadParameter('it has no condition; for all runs write "run > 0"', ctx, param)
+    return value
+
+
+def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
+    match = _RATE.fullmatch(value)
+    if match is None or not float(match[1]):
+        raise click.BadParameter(f"{value!r}: write it like 40/s or 10/m", ctx, param)
+    try:
+        pause_s = seconds(f"1{match[2] or 's'}") / float(match[1])
+    except ValueError:
+        raise click.BadParameter(f"{value!r}: write it like 40/s or 10/m", ctx, param) from None
+    if pause_s > SECONDS_MAX:
+        text = f"{value!r} is less than one run in {SECONDS_MAX:,} seconds"
+        raise click.BadParameter(text, ctx, param)
+    return pause_s
+
+
+def bulk_options(which: str) -> Callable[[F], F]:
+    """Return the options by which a command goes to all runs of a query; `which` for people."""
+    options = (
+        click.option(
+            "--query",
+            metavar="QUERY",
+            callback=_query,
+            help=f"All {which} runs that match, and no ID. A time without an offset is in UTC.",
+        ),
+        click.option(
+            "--rate",
+            "pause_s",
+            metavar="N/s",
+            default="50/s",
+            show_default=True,
+            callback=_pause_s,
+            help="With --query: how many runs a second.",
+        ),
+        click.option("--yes", "is_agreed", is_flag=True, help="With --query: do not ask."),
+    )
+
+    def add(command: F) -> F:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return add
+
+
+def for_each(
+    target: Target,
+    bulk: Bulk,
+    what: str,
+    act: Callable[[RunKey], object],
+    how_to_go_on: str = "",
+    *,
+    follows_chains: bool = False,
+) -> int:
+    """Do something to all runs of a query, in its order; return to how many. Fails as `each`.
+
+    `follows_chains`: the query is of running runs, and `act` reaches the newest run of a chain by
+    any of its runs (CN-4). An ID has one running run at most, so that one is looked at again, and
+    `act` is given the listed one: if the two are not of one chain, the engine refuses.
+    """
+
+    def nobody() -> Counted:
+        text = f"no process has {target.directory} open: start your application"
+        raise CommandFailed(ExitCode.UNAVAILABLE, text)
+
+    in_any_order = msgspec.structs.replace(parsed(bulk.query), order=None)
+    total = target.ask(AskCount(text_of(in_any_order)), Counted, nobody).count.total
+    if not total:
+        return 0
+    if not bulk.is_agreed and not sys.stdin.isatty():
+        raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
+    # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
+    runs, still_matches = _chosen(target, bulk.query, follows_chains)
+    if runs and not bulk.is_agreed:
+        still_matches(runs[0])  # That adds two conditions: if they are too many, nobody is asked.
+        with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
+            click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
+    named = ((f"{run[0]}/{run[1]}", run) for run in runs)
+    outdated = _CHAIN_ENDED if follows_chains else ()
+    return each(named, act, bulk.pause_s, how_to_go_on, still_matches, outdated)
+
+
+def _chosen(
+    target: Target, query: str, follows_chains: bool
+) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
+    """Return the runs of a query, and what says whether one of them still matches."""
+    # Else runs would grow too old for `started > now - 1h` while they wait for their turn.
+    search = as_of(parsed(query), time.time_ns() // 1000)
+    runs: list[RunKey] = []
+    keys: dict[str, int] = {}  # The last run that has one may go: that is no mistake in the query.
+    for row in Listing(target, text_of(search)).rows(None):
+        runs.append((row.id, row.ordinal))
+        named = (name for name in row.attributes if name.lower() in query.lower())
+        keys |= {name: int(row.attributes[name].kind) for name in named}
+    if follows_chains:
+        runs = newest_of_each(runs)
+    return runs, lambda run: is_there(target, *run, search.where, keys, or_later=follows_chains)
+
+
+def newest_of_each(runs: list[RunKey]) -> list[RunKey]:
+    """Return one run of each ID: who continues between two pages of a list may be on both."""
+    newest = dict(sorted(runs))
+    return [run for run in runs if newest[run[0]] == run[1]]
+
+
+def each(
+    runs: Iterable[tuple[str, T]],
+    act: Callable[[T], object],
+    pause_s: float = 0.0,
+    how_to_go_on: str = "",
+    still_matches: Callable[[T], bool] = lambda _: True,
+    outdated: Container[str] = (),
+) -> int:
+    """Do something to runs, which come with their names; return to how many.
+
+    Those that refuse it are named, and then the command fails. One that is cut off says after how
+    many runs, and how to go on. A refusal of a kind in `outdated` means: it no longer matches.
+    """
+    done = refused = skipped = 0
+    where, due_s = "", time.monotonic()
+    try:
+        for name, run in runs:
+            where = f", at {visible(name)}"
+            time.sleep(max(0.0, due_s - time.monotonic()))
+            due_s = max(due_s + pause_s, time.monotonic())
+            try:
+                if still_matches(run):
+                    act(run)
+                    done += 1
+                else:
+                    skipped += 1
+            except CommandFailed as failure:
+                if failure.kind in outdated:
+                    skipped += 1
+                elif failure.exit_code in _REFUSALS:
+                    refused += 1
+                    print_note(f"{name}: {failure.message}")
+                else:
+                    raise
+            where = ""
+    except KeyboardInterrupt:
+        print_note(f"cut off after {done} runs{how_to_go_on}")
+        raise
+    except Exception as error:
+        failed = error if isinstance(error, CommandFailed) else failure_of(error)
+        if failed is None:
+            raise
+        text = f"after {done} runs{where}: {failed.message}{how_to_go_on}"
+        raise CommandFailed(ExitCode(failed.exit_code), text) from None
+    finally:
+        if skipped:
+            print_note(f"skipped {skipped} runs that no longer match")
+    if refused:
+        raise CommandFailed(ExitCode.FAILED, f"{done} runs done, {refused} refused{how_to_go_on}")
+    return done

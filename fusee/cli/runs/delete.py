@@ -1,0 +1,103 @@
+"""`fusee runs delete`: runs that have ended, by their names or by a query."""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.messages import DeleteRun, RunDeleted
+from fusee.cli.options import RUN_ID, output_option, run_option
+from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
+from fusee.cli.runs.bulk import Bulk, bulk_options, each, for_each
+from fusee.cli.runs.list import parsed
+from fusee.cli.runs.offline_target import delete_files
+from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.target import Target, target_options
+from fusee.search.expressions import Compare, Field, Not, narrowed, text_of
+
+if TYPE_CHECKING:
+    pass
+
+_ADVICE = "the run may or may not be gone. Delete it again as ID/N: if it is, the command says so"
+
+
+@click.command("delete")
+@click.argument("names", metavar="[ID]...", type=RUN_ID, nargs=-1)
+@bulk_options("ended")
+@run_option
+@target_options
+@output_option
+@click.pass_context
+def delete(
+    ctx: click.Context,
+    names: tuple[str, ...],
+    query: str | None,
+    pause_s: float,
+    is_agreed: bool,
+    ordinal: int | None,
+    target: Target,
+    output: str,
+) -> None:
+    """Delete runs that have ended (ID or ID/N), with all that is known of them, for good.
+
+    Returns once that is durable. An ID without a number is its newest run.
+    """
+    if bool(names) is (query is not None):
+        ctx.fail("expected IDs, or --query")
+    if ordinal is not None and len(names) != 1:
+        ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
+    if query is not None:
+        _delete_all(target, Bulk(_of_ended(query), pause_s, is_agreed), output)
+        return
+    gone: list[tuple[str, str, bool]] = []
+
+    def act(text: str) -> None:
+        name, answer = ask_of_run(target, text, ordinal, functools.partial(_delete, target))
+        gone.append((name, str(answer.deleted.ordinal), answer.deleted.was_there))
+
+    try:
+        if len(names) == 1:
+            act(names[0])
+        else:
+            each(((name, name) for name in names), act)
+    finally:
+        if gone:
+            _print(gone, output)
+
+
+def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, RunDeleted]:
+    request = DeleteRun(name, ordinal)
+    return name, target.change(
+        request, RunDeleted, lambda: delete_files(target.directory, request), _ADVICE
+    )
+
+
+def _delete_all(target: Target, bulk: Bulk, output: str) -> None:
+    done = for_each(target, bulk, "delete them for good", lambda run: _delete(target, *run))
+    if output == JSON:
+        print_json({"deleted": done})
+    elif output == TSV:
+        print_tsv(("DELETED",), [(str(done),)])
+    else:
+        click.echo(f"deleted {done} runs")
+
+
+def _of_ended(query: str) -> str:
+    is_open = Compare(Field("status"), "=", "running")
+    return text_of(narrowed(parsed(query), [Not(is_open)]))
+
+
+def _print(gone: list[tuple[str, str, bool]], output: str) -> None:
+    if output == JSON:
+        runs = [{"id": name, "run": int(n), "was_there": was} for name, n, was in gone]
+        print_json({"deleted": runs})
+    elif output == TSV:
+        print_tsv(
+            ("ID", "RUN", "DELETED"), [(i, n, "now" if was else "before") for i, n, was in gone]
+        )
+    else:
+        for name, number, was_there in gone:
+            run = f"{visible(name)}/{number}"
+            click.echo(f"deleted {run}" if was_there else f"{run} was gone already")

@@ -1,0 +1,240 @@
+"""`fusee runs list` and `count`: which runs there are."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from fusee.admin.messages import AskCount, AskRuns, Counted, Runs
+from fusee.base.errors import BadQuery
+from fusee.base.limits import PAGE_RUNS_MAX
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.options import (
+    TEXT,
+    output_option,
+)
+from fusee.cli.output import (
+    JSON,
+    TABLE,
+    TSV,
+    print_json,
+    print_note,
+    print_table,
+    print_tsv,
+)
+from fusee.cli.output import timestamp as shown_time
+from fusee.cli.runs.offline_target import Files
+from fusee.cli.runs.target import Target, target_options
+from fusee.engine.describe import RunRow, RunStatus
+from fusee.engine.list_types import Wanted
+from fusee.search.expressions import (
+    Compare,
+    Condition,
+    Field,
+    IsNull,
+    Not,
+    Order,
+    Search,
+    narrowed,
+    text_of,
+)
+from fusee.search.parser import parse
+
+HEADER = ("ID", "RUN", "WORKFLOW", "STATUS", "HELD", "STARTED", "CLOSED")
+HELD = "held"
+STATUSES = (*(str(status) for status in RunStatus), HELD)
+
+query_option = click.option(
+    "--query",
+    metavar="QUERY",
+    default="",
+    help="Only runs that match, as \"Customer = 'anna' AND started > now - 2h\". A date or time"
+    " without an offset, such as '2026-06-02 14:00', is in UTC.",
+)
+
+
+class Listing:
+    """Reads a list page by page, from the owner or from the files."""
+
+    def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
+        """`keys` are those of `Wanted`."""
+        self._keys = keys or {}
+        self._target = target
+        self._query = query
+        self._files = Files(target.directory)
+        self.is_live = True
+        self.cursor: str | None = None
+
+    @property
+    def reports(self) -> tuple[str, ...]:
+        """What an operator must see of files that were read."""
+        return self._files.reports
+
+    def rows(self, limit: int | None, cursor: str | None = None) -> Iterator[RunRow]:
+        """Yield runs, at most `limit`; `cursor` is then where the list goes on."""
+        self.cursor = cursor
+        while limit is None or limit > 0:
+            size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
+            wanted = Wanted(self._query, size, self.cursor, self._keys)
+            otherwise = functools.partial(self._files.find, wanted)
+            found = self._target.ask(AskRuns(wanted), Runs, otherwise)
+            self.is_live = isinstance(found, Runs)
+            self.cursor = found.cursor
+            yield from found.rows
+            if limit is not None:
+                limit -= len(found.rows)
+            if found.cursor is None:
+                return
+
+
+def is_there(
+    target: Target,
+    workflow_id: str,
+    ordinal: int | None = None,
+    where: Condition | None = None,
+    keys: dict[str, int] | None = None,
+    *,
+    or_later: bool = False,
+) -> bool:
+    """Return whether an ID has a run, or this one (`or_later`), that passes a condition."""
+    tests = [Compare(Field("id"), "=", workflow_id)]
+    if ordinal is not None:
+        tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
+    return any(Listing(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
+
+
+def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
+    """Return the first run of an ID behind this one that is kept, None if there is none."""
+    tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
+    query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
+    return next((row.ordinal for row in Listing(target, query).rows(1)), None)
+
+
+@click.command("list")
+@query_option
+@click.option(
+    "--status", type=click.Choice(STATUSES, case_sensitive=False), help="Only runs of this status."
+)
+@click.option("--workflow", type=TEXT, metavar="NAME[@VERSION]", help="Only runs of this workflow.")
+@click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the first N.")
+@click.option(
+    "--cursor", type=TEXT, metavar="CURSOR", help="Go on where a list with --limit has ended."
+)
+@target_options
+@output_option
+def list_(
+    query: str,
+    status: str | None,
+    workflow: str | None,
+    limit: int | None,
+    cursor: str | None,
+    target: Target,
+    output: str,
+) -> None:
+    """List runs, newest start first. `--status held` are running ones that cannot move."""
+    listing = Listing(target, combined(query, status, workflow))
+    rows = list(listing.rows(limit, cursor))
+    if output == JSON:
+        source = "owner" if listing.is_live else "files"
+        runs = [{**msgspec.to_builtins(row), "attributes": _attributes(row)} for row in rows]
+        print_json({"source": source, "runs": runs, "cursor": listing.cursor})
+    else:
+        cells = [_cells(row, output, listing.is_live) for row in rows]
+        (print_tsv if output == TSV else print_table)(HEADER, cells)
+    if not listing.is_live:
+        print_files_notes(target.directory, listing.reports)
+    if listing.cursor is not None:
+        print_note(f"there are more: --cursor {listing.cursor}")
+
+
+@click.command("count")
+@query_option
+@target_options
+@output_option
+def count(query: str, target: Target, output: str) -> None:
+    """Count runs; `--query "GROUP BY status"` says how many of each."""
+    group = parsed(query).group
+    files = Files(target.directory)
+    found = target.ask(AskCount(query), Counted, lambda: files.count(query))
+    counted = found.count if isinstance(found, Counted) else found
+    name = group.name if group else "runs"
+    groups = sorted(counted.groups.items(), key=lambda item: (-item[1], item[0] or ""))
+    if output == JSON:
+        rows = [{name: word, "runs": how_many} for word, how_many in groups]
+        print_json({"total": counted.total, **({"groups": rows} if group else {})})
+    elif group is None:
+        click.echo(str(counted.total))
+    else:
+        cells = [(word or "-", str(how_many)) for word, how_many in groups]
+        if output == TSV:
+            print_tsv((name.upper(), "RUNS"), cells)
+        else:
+            print_table((name.upper(), "RUNS"), cells, numbers=("RUNS",))
+    if not isinstance(found, Counted):
+        print_files_notes(target.directory, files.reports)
+
+
+# ---------------------------------------------------------------- queries
+
+
+def parsed(query: str) -> Search:
+    """Return the tree of a query. Text that is none is wrong usage."""
+    try:
+        return parse(query)
+    except BadQuery as error:
+        raise CommandFailed(ExitCode.USAGE, f"--query: {error}") from None
+
+
+def combined(query: str, status: str | None, workflow: str | None) -> str:
+    """Return a query with what other options ask for."""
+    search = parsed(query)
+    tests: list[Condition] = []
+    if status == HELD:
+        tests.append(Not(IsNull(Field(HELD))))
+    elif status is not None:
+        tests.append(Compare(Field("status"), "=", status))
+    if workflow is not None:
+        name, at, version = workflow.partition("@")
+        tests.append(Compare(Field("workflow"), "=", name))
+        if at:
+            tests.append(Compare(Field("version"), "=", version))
+    return text_of(narrowed(search, tests)) if tests else query
+
+
+# ---------------------------------------------------------------- output
+
+
+def _attributes(row: RunRow) -> dict[str, Any]:
+    return {name: attribute.shown for name, attribute in row.attributes.items()}
+
+
+def _cells(row: RunRow, output: str, is_live: bool) -> tuple[str, ...]:
+    at = shown_time if output == TABLE else _iso
+    unknown = "?" if not is_live and row.closed_at is None else "-"
+    return (
+        row.id,
+        str(row.ordinal),
+        f"{row.workflow}@{row.version}",
+        str(row.status),
+        row.held or unknown,
+        at(row.started_at),
+        at(row.closed_at) or "-",
+    )
+
+
+def _iso(at: Any) -> str:
+    return "" if at is None else at.isoformat()
+
+
+def print_files_notes(directory: Path, reports: tuple[str, ...]) -> None:
+    """Say that an answer comes from files."""
+    print_note(
+        f"no process has {directory} open; read from its files, which do not say who is held"
+    )
+    for report in reports:
+        print_note(report)

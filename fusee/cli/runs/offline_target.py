@@ -1,0 +1,154 @@
+"""What commands do when no process has the directory open."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+import msgspec
+
+from fusee.admin.messages import (
+    DeleteRun,
+    Grown,
+    RunDeleted,
+    SendSignal,
+    Shown,
+    Signalled,
+)
+from fusee.api.requests import Caller, Delete, Show, Signal
+from fusee.base.errors import RunNotFound
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.embed.engine import Engine
+from fusee.engine.commands.messages import not_found
+from fusee.engine.describe import RunInfo, describe, journal
+from fusee.engine.list_types import Found, RunCount, Wanted
+from fusee.engine.tree import grow
+from fusee.offline.directory import read_superblock
+from fusee.offline.runs import OfflineDirectory, OfflineRuns
+from fusee.runtime.backends.standalone import assemble_directory
+from fusee.sdk.registry import Registry
+from fusee.store.search.executor import Finder
+
+if TYPE_CHECKING:
+    from fusee.engine.run_state import Finished, Run
+    from fusee.engine.run_table import RunTable
+
+A = TypeVar("A")
+
+
+class FromFiles(msgspec.Struct, Generic[A], frozen=True):
+    """An answer read from files, and what an operator must see of them."""
+
+    answer: A
+    reports: tuple[str, ...]
+
+
+class Files:
+    """Finds runs of a directory that nobody has open.
+
+    Which runs are held is for an owner to say.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = OfflineDirectory(directory)
+        self.reports: tuple[str, ...] = ()
+        """What an operator must see of the files."""
+
+    def find(self, wanted: Wanted) -> Found:
+        """Return one page of a list. Raises `BadQuery`."""
+        return self._ask(lambda finder: finder.find(wanted, {}, time.time_ns() // 1000))
+
+    def count(self, query: str) -> RunCount:
+        """Count runs. Raises `BadQuery`."""
+        return self._ask(lambda finder: finder.count(Wanted(query), {}, time.time_ns() // 1000))
+
+    def _ask(self, ask: Callable[[Finder], A]) -> A:
+        def find(found: OfflineRuns) -> A:
+            self.reports = found.reports
+            return ask(Finder(found.store.connection))
+
+        return self._directory.ask(find)
+
+
+def show_files(
+    directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
+) -> FromFiles[Shown]:
+    """Show a run of a directory that nobody has open. Raises `RunNotFound`."""
+    return _look(
+        directory,
+        workflow_id,
+        ordinal,
+        lambda table, run: Shown(describe(run), journal(run, full_inputs=full_inputs)),
+    )
+
+
+def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[Grown]:
+    """Show what a run of such a directory is linked with. Raises `RunNotFound`."""
+    return _look(directory, workflow_id, ordinal, _grown)
+
+
+def _look(
+    directory: Path,
+    workflow_id: str,
+    ordinal: int | None,
+    look: Callable[[RunTable, Run | Finished], A],
+) -> FromFiles[A]:
+    def ask(found: OfflineRuns) -> FromFiles[A]:
+        table = found.table
+        run = table.find(workflow_id, ordinal)
+        if run is None:
+            raise not_found(table, workflow_id, ordinal)
+        return FromFiles(look(table, run), found.reports)
+
+    return OfflineDirectory(directory).ask(ask)
+
+
+def _grown(table: RunTable, root: Run | Finished) -> Grown:
+    growing = grow(describe(root))
+    try:
+        wanted = next(growing)
+        while True:
+            run = table.find(*wanted)
+            wanted = growing.send(None if run is None else describe(run))
+    except StopIteration as grown:
+        return Grown(grown.value)
+
+
+def signal_files(
+    directory: Path, request: SendSignal, on_described: Callable[[RunInfo], object]
+) -> Signalled:
+    """Open the directory without any code, append a signal, describe its run, close it."""
+
+    async def send(client: Caller) -> bool:
+        value_differs = await client.call(
+            Signal(request.id, request.ordinal, request.name, request.payload, request.signal_id)
+        )
+        with suppress(RunNotFound):  # A repeated signal is acknowledged by an earlier run, too.
+            on_described((await client.call(Show(request.id, None)))[0])
+        return value_differs
+
+    return Signalled(_opened(directory, send))
+
+
+def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
+    """Open the directory without any code, delete a run, close it."""
+    delete = Delete(request.id, request.ordinal)
+    return RunDeleted(_opened(directory, lambda client: client.call(delete)))
+
+
+def _opened(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
+    if read_superblock(directory).is_of_group:
+        raise CommandFailed(ExitCode.REFUSED, "only its group can change the runs of a replica")
+    # Without a socket: who asks this short-lived owner for more than it knows would be misled.
+    engine = Engine(functools.partial(assemble_directory, directory), Registry(()), has_admin=False)
+
+    async def carry() -> A:
+        async with engine:
+            return await act(engine.life.client)
+
+    return asyncio.run(carry())

@@ -1,0 +1,81 @@
+"""Send a request about runs to a group. Any replica takes it, and forwards it to the primary."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from fusee.admin.messages import RefusalKind, Refused, decode_answer, encode_message
+from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
+from fusee.cli.group_target import failure_of_call, nobody_answers
+from fusee.wire.admin_messages import AskStanding, No, NoReason, RunsAnswer, RunsRequest, Standing
+from fusee.wire.frame import BadFrame
+
+if TYPE_CHECKING:
+    from fusee.admin.messages import Answer, Request
+    from fusee.cli.group_target import GroupTarget
+
+PROBE_S = 2.0
+"""How long a replica may take to show that it is alive, before the next one is tried."""
+
+
+def ask_replicas(group: GroupTarget, request: Request, timeout_s: float, changes: bool) -> Answer:
+    """Return the answer of the first replica that gives one. Raises `CommandFailed`.
+
+    A request that `changes` something is not sent to a second replica if the first may have
+    carried it out.
+    """
+    return asyncio.run(_ask_in_turn(group, request, timeout_s, changes))
+
+
+async def _ask_in_turn(
+    group: GroupTarget, request: Request, timeout_s: float, changes: bool
+) -> Answer:
+    addresses = list(group.seeds)
+    unreachable: list[Heard | Unheard] = []
+    declined: list[str] = []
+    for address in addresses:  # The replicas that answer add the other members.
+        is_sent = False
+        try:
+            standing = await ask(address, AskStanding(), group.tls, min(PROBE_S, timeout_s))
+            if isinstance(standing, Standing):
+                addresses += [m.address for m in standing.members if m.address not in addresses]
+            is_sent = True
+            reply = await ask(address, RunsRequest(encode_message(request)), group.tls, timeout_s)
+        except NoAnswer as error:
+            if is_sent and error.was_sent and changes:
+                raise failure_of_call(error) from None
+            if is_sent and error.trouble is Trouble.NO_ANSWER:  # The whole timeout has passed.
+                raise CommandFailed(ExitCode.UNAVAILABLE, str(error)) from None
+            unreachable.append(Unheard(address, error.trouble, str(error), 0))
+            continue
+        answer = _decoded(reply, changes) if isinstance(reply, RunsAnswer) else _refusal(reply)
+        if not isinstance(answer, Refused):
+            return answer
+        if answer.kind != RefusalKind.CLOSING:
+            raise failure_of_refusal(answer, changes=changes)
+        declined.append(f"{address}: {answer.text}")
+    if not declined:
+        raise nobody_answers(unreachable)
+    lines = "".join(f"\n  {line}" for line in declined)
+    raise CommandFailed(ExitCode.UNAVAILABLE, f"no replica takes requests about runs now{lines}")
+
+
+def _decoded(reply: RunsAnswer, changes: bool) -> Answer:
+    try:
+        return decode_answer(reply.body)
+    except BadFrame as bad:
+        code = ExitCode.UNKNOWN if changes else ExitCode.UNAVAILABLE
+        text = f"the answer is not understood ({bad}); use the release that the replicas run"
+        raise CommandFailed(code, text) from None
+
+
+def _refusal(reply: object) -> Refused:
+    """Return why a replica has not passed the request to its engine."""
+    if isinstance(reply, No) and reply.reason == NoReason.FAILED:
+        return Refused(RefusalKind.STOPPED, reply.text)
+    if isinstance(reply, No) and reply.reason != NoReason.NOT_UNDERSTOOD:
+        return Refused(RefusalKind.CLOSING, reply.text)
+    return Refused(RefusalKind.CLOSING, "its release takes no `runs --seed`; use --dir on its host")

@@ -1,0 +1,45 @@
+"""`ID/N`: a run as commands print it, taken as an argument.
+
+IDs may hold slashes, so `order/5` is an ID or run 5 of `order`. What is there decides; where both
+are, a person has to.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, TypeVar
+
+from fusee.base.errors import RunNotFound
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.runs.list import is_there
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.cli.runs.target import Target
+
+T = TypeVar("T")
+_RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)
+
+
+def ask_of_run(
+    target: Target, text: str, ordinal: int | None, ask: Callable[[str, int | None], T]
+) -> T:
+    """Return what `ask` does for the ID and ordinal that a text means."""
+    match = _RUN.fullmatch(text)
+    if ordinal is not None or match is None:
+        return ask(text, ordinal)
+    workflow_id, number = match[1], int(match[2])
+    if not is_there(target, workflow_id, number):
+        try:
+            return ask(text, None)
+        except (CommandFailed, RunNotFound) as error:
+            if isinstance(error, CommandFailed) and error.exit_code != ExitCode.NOT_FOUND:
+                raise
+    elif is_there(target, text):
+        raise CommandFailed(
+            ExitCode.USAGE,
+            f"{text!r} is an ID, and run {number} of the ID {workflow_id!r} as well: say which run"
+            " of which ID with --run",
+        )
+    return ask(workflow_id, number)

@@ -1,0 +1,121 @@
+"""`fusee runs start`."""
+
+from __future__ import annotations
+
+import re
+import uuid
+from typing import TYPE_CHECKING, NoReturn, get_args
+
+import click
+
+from fusee.admin.messages import CallAnswered, SendCall
+from fusee.api.requests import Start
+from fusee.base.checksum import hash128
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.options import NAME, SIGNAL_ID, TEXT, output_option, run_argument
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.target import target_options
+from fusee.cli.values import payload_of
+from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.wire.calls import Began
+
+if TYPE_CHECKING:
+    from fusee.cli.runs.target import Target
+
+
+@click.command("start")
+@click.argument("workflow", metavar="WORKFLOW[@VERSION]", type=TEXT)
+@run_argument
+@click.argument("arguments", metavar="[JSON]", required=False)
+@click.option(
+    "--on-conflict",
+    type=click.Choice(get_args(OnConflict)),
+    default="fail",
+    show_default=True,
+    help="What to do if a run of the ID is open.",
+)
+@click.option(
+    "--reuse",
+    type=click.Choice(get_args(Reuse)),
+    default="allow_failed_only",
+    show_default=True,
+    help="What to do if a run of the ID has ended.",
+)
+@click.option(
+    "--request-id",
+    type=SIGNAL_ID,
+    metavar="REQUEST_ID",
+    help="Makes a repeated start the same start. [default: a new one]",
+)
+@target_options
+@output_option
+@click.pass_context
+def start(
+    ctx: click.Context,
+    workflow: str,
+    workflow_id: str,
+    arguments: str | None,
+    on_conflict: OnConflict,
+    reuse: Reuse,
+    request_id: str | None,
+    target: Target,
+    output: str,
+) -> None:
+    """Start a run of WORKFLOW, by default of its newest version; return once that is durable.
+
+    JSON is an object with the workflow's arguments by name, such as '{"order": {"qty": 2}}'.
+    @FILE reads it from a file, and - from stdin. The engine first checks it against the workflow's
+    types.
+    """
+
+    def no_owner() -> NoReturn:
+        raise CommandFailed(
+            ExitCode.UNAVAILABLE,
+            f"no process has {target.directory} open, and only the workflow's code can check a"
+            " start: start your application or `fusee run`, or name a replica with --seed",
+        )
+
+    name, _, version = workflow.partition("@")
+    unique = request_id or uuid.uuid4().hex
+    request = Start(
+        workflow_id,
+        NAME.convert(name, None, ctx),
+        version and NAME.convert(version, None, ctx),
+        payload_of(arguments),
+        hash128(unique.encode()),
+        on_conflict,
+        reuse,
+    )
+    advice = f"repeat the command with --request-id {unique}, and at most one run starts"
+    try:
+        answered = target.change(SendCall(request), CallAnswered, no_owner, advice)
+    except CommandFailed as failure:
+        raise CommandFailed(ExitCode(failure.exit_code), _with_flags(failure.message)) from failure
+    began = answered.answer
+    assert isinstance(began, Began), began
+    if output == JSON:
+        print_json(
+            {
+                "id": workflow_id,
+                "ordinal": began.ordinal,
+                "started": began.started_by_me,
+                "request_id": unique,
+            }
+        )
+    elif output == TSV:
+        row = workflow_id, str(began.ordinal), str(began.started_by_me).lower(), unique
+        print_tsv(("ID", "RUN", "STARTED", "REQUEST_ID"), [row])
+    else:
+        verb = "started" if began.started_by_me else "found"
+        click.echo(f"{verb} {visible(workflow_id)}/{began.ordinal} (durable)")
+    if began.input_differs:
+        print_note("that run has other arguments than those given")
+
+
+def _with_flags(message: str) -> str:
+    """Turn the engine's advice for Python, such as `engine.options(reuse='allow')`, into flags."""
+    return re.sub(
+        r"engine\.options\((\w+)='(\w+)'\)",
+        lambda found: f"--{found[1].replace('_', '-')} {found[2]}",
+        message,
+    )

@@ -1,0 +1,136 @@
+"""Whom `fusee runs` asks: a group, the process that has a directory open, or else its files.
+
+Between two looks a process may open or close the directory. What was refused because of that
+changed nothing, so the command looks again, for a few seconds.
+"""
+
+from __future__ import annotations
+
+import functools
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar, cast
+
+import msgspec
+
+from fusee.admin.messages import Answer, RefusalKind, Refused, Request
+from fusee.admin.socket.client import NoOwner, Owner, OwnerLost
+from fusee.base.errors import DirectoryLocked
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
+from fusee.cli.group_target import GroupTarget, optional_group_options
+from fusee.cli.options import dir_option, timeout_option
+from fusee.cli.runs.remote_target import ask_replicas
+from fusee.io.disk.directory import LockHolder
+from fusee.io.disk.lock_holder import find_holder
+from fusee.offline.directory import DirectoryChanged, check_directory, read_superblock
+
+A = TypeVar("A", bound=Answer)
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+
+SETTLE_S = 5.0
+"""How long a command waits for a directory that is being opened or closed."""
+_LOOK_AGAIN_S = 0.05
+
+
+class Target(msgspec.Struct, frozen=True):
+    """A directory or a group, and how long its engine may take."""
+
+    directory: Path
+    timeout_s: float
+    group: GroupTarget | None = None
+    """If set, its replicas are asked, and the directory is not."""
+
+    def ask(
+        self,
+        request: Request,
+        expected: type[A],
+        otherwise: Callable[[], T],
+        *,
+        changes: bool = False,
+    ) -> A | T:
+        """Return the owner's answer, or what `otherwise` returns when there is no owner."""
+        if self.group is not None:
+            return _checked(ask_replicas(self.group, request, self.timeout_s, changes), expected)
+        check_directory(self.directory)
+        deadline = time.monotonic() + min(SETTLE_S, self.timeout_s)
+        while True:
+            try:
+                answer = self._ask_owner(request)
+                if not isinstance(answer, Refused):
+                    return _checked(answer, expected)
+                if answer.kind != RefusalKind.CLOSING or time.monotonic() >= deadline:
+                    raise failure_of_refusal(answer, changes=changes)
+            except NoOwner:
+                holder = find_holder(self.directory)
+                if holder is not None and time.monotonic() >= deadline:
+                    raise _silent(self.directory, holder) from None
+                if holder is None:
+                    try:
+                        return self._without_owner(otherwise)
+                    except (DirectoryChanged, DirectoryLocked):
+                        if time.monotonic() >= deadline:
+                            raise
+            time.sleep(_LOOK_AGAIN_S)
+
+    def change(
+        self, request: Request, expected: type[A], otherwise: Callable[[], A], advice: str
+    ) -> A:
+        """Ask for a change. Where nobody knows whether it was made, the error has the advice."""
+        try:
+            return self.ask(request, expected, otherwise, changes=True)
+        except Exception as error:
+            failure = error if isinstance(error, CommandFailed) else failure_of(error, changes=True)
+            if failure is None:
+                raise
+            if failure.exit_code == ExitCode.UNKNOWN:
+                failure = CommandFailed(ExitCode.UNKNOWN, f"{failure.message}; {advice}")
+            raise failure from error
+
+    def _without_owner(self, otherwise: Callable[[], T]) -> T:
+        """Call `otherwise`. If it needs an engine and the directory is a replica's, name --seed."""
+        try:
+            return otherwise()
+        except CommandFailed as error:
+            members = read_superblock(self.directory).members
+            if not members:
+                raise
+            seeds = ",".join(member.address for member in members)
+            raise CommandFailed(
+                ExitCode(error.exit_code),
+                f"{self.directory} belongs to a replica that is not running, and this command needs"
+                f" its group: use --seed {seeds} instead of --dir",
+            ) from error
+
+    def _ask_owner(self, request: Request) -> Answer:
+        with Owner.connect(self.directory, self.timeout_s) as owner:
+            return owner.ask(request)
+
+
+def target_options(command: F) -> F:
+    """Give a command the options that say whom it asks, as `target`."""
+
+    @functools.wraps(command)
+    def run(
+        *args: Any, directory: Path, timeout_s: float, group: GroupTarget | None, **kwargs: Any
+    ) -> Any:
+        return command(*args, target=Target(directory, timeout_s, group), **kwargs)
+
+    return cast("F", dir_option(timeout_option(optional_group_options(run))))
+
+
+def _checked(answer: Answer, expected: type[A]) -> A:
+    if not isinstance(answer, expected):
+        text = f"the owner answered with {type(answer).__name__}; is it another version?"
+        raise OwnerLost(text, was_sent=True)
+    return answer
+
+
+def _silent(directory: Path, holder: LockHolder) -> CommandFailed:
+    since = f" since {holder.started}" if holder.started else ""
+    return CommandFailed(
+        ExitCode.UNAVAILABLE,
+        f"{directory} is open in process {holder.pid} on {holder.host}{since}, which does not"
+        " listen at owner.sock: it is being opened or closed, or its log says why it does not",
+    )

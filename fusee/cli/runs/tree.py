@@ -1,0 +1,84 @@
+"""`fusee runs tree`: a run with the runs that it is linked with."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from fusee.admin.messages import AskTree, Grown
+from fusee.cli.options import (
+    output_option,
+    run_argument,
+    run_option,
+)
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.list import print_files_notes
+from fusee.cli.runs.offline_target import tree_files
+from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.target import Target, target_options
+from fusee.cli.runs.watch import state_of
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.engine.tree import Branch
+
+HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
+
+
+@click.command("tree")
+@run_argument
+@run_option
+@target_options
+@output_option
+def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
+    """Show a run (ID or ID/N) with the runs that it continues, and those it has signalled."""
+    found = ask_of_run(
+        target,
+        workflow_id,
+        ordinal,
+        lambda name, number: target.ask(
+            AskTree(name, number), Grown, lambda: tree_files(target.directory, name, number)
+        ),
+    )
+    grown = (found if isinstance(found, Grown) else found.answer).tree
+    branches = grown.branches
+    if output == JSON:
+        source = "owner" if isinstance(found, Grown) else "files"
+        print_json({"source": source, "branches": branches, "is_cut": grown.is_cut})
+    elif output == TSV:
+        print_tsv(HEADER, [(str(b.depth), b.link, b.id, *_cells(b)) for b in branches])
+    else:
+        for lines, branch in zip(drawn([b.depth for b in branches]), branches, strict=True):
+            number, *cells = _cells(branch)
+            name = f"{branch.id}/{number}" if number else branch.id
+            words = [branch.link, name, *cells]
+            click.echo(lines + visible("  ".join(word for word in words if word)))
+    if not isinstance(found, Grown):
+        print_files_notes(target.directory, found.reports)
+    if grown.is_cut:
+        print_note(f"there are more than these {len(branches)} runs; ask for one of them")
+
+
+def _cells(branch: Branch) -> tuple[str, str, str, str]:
+    """Return number, workflow, status, and what the run waits for."""
+    number, run = str(branch.ordinal or ""), branch.run
+    if run is None:
+        return number, "", "see above" if branch.is_above else "gone", ""
+    _, status, waits = state_of(run)
+    return number, f"{run.workflow}@{run.version}", status, waits
+
+
+def drawn(depths: Sequence[int]) -> list[str]:
+    """Return what stands before each line of a tree, whose lines have these depths."""
+    drawn: list[str] = []
+    goes_on: list[bool] = []
+    """By depth, whether another line of it follows under the same one."""
+    for depth in reversed(depths):
+        del goes_on[depth + 1 :]
+        goes_on += [False] * (depth + 1 - len(goes_on))
+        before = "".join("│  " if more else "   " for more in goes_on[1:depth])
+        drawn.append(before + ("├─ " if goes_on[depth] else "└─ ") if depth else "")
+        goes_on[depth] = True
+    return drawn[::-1]

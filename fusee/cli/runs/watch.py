@@ -1,0 +1,128 @@
+"""`fusee runs watch`: what becomes of one run."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from pathlib import Path
+
+import click
+
+from fusee.admin.messages import AskRun, Shown
+from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.options import (
+    Seconds,
+    output_option,
+    run_argument,
+    run_option,
+)
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.list import kept_behind
+from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.target import Target, target_options
+from fusee.engine.describe import PendingOperation, RunInfo, RunStatus
+
+
+@click.command("watch")
+@run_argument
+@run_option
+@click.option(
+    "--every",
+    "period_s",
+    type=Seconds(0.1),
+    default=1.0,
+    show_default=True,
+    metavar="SECONDS",
+    help="How often to look.",
+)
+@target_options
+@output_option
+def watch(
+    workflow_id: str,
+    ordinal: int | None,
+    period_s: float,
+    target: Target,
+    output: str,
+) -> None:
+    """Print a line whenever a run has moved, until it has ended, or the last that continues it.
+
+    The run is ID or ID/N. Ends with 0 when it has completed, and with 1 when it has ended in any
+    other way.
+    """
+
+    look = partial(_look, target)
+    info = ask_of_run(target, workflow_id, ordinal, look)
+    said = None
+    while True:
+        line = state_of(info)
+        if line != said:
+            said = line
+            if output == JSON:
+                print_json(info, one_line=True)
+            elif output == TSV:
+                print_tsv(line, ())
+            else:
+                click.echo(visible("  ".join(line)).rstrip())
+        if info.continued_as is not None:
+            info = look(info.id, info.continued_as)
+            continue
+        if info.closed_at is not None:
+            if info.status != RunStatus.COMPLETED:
+                raise click.exceptions.Exit(ExitCode.FAILED)
+            return
+        time.sleep(period_s)
+        info = look(info.id, info.ordinal)  # A later run of the ID is another one.
+
+
+def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
+    """Return a run, or where that is gone the first of those that continue it (CN-4)."""
+    try:
+        return _ask(target, name, ordinal)
+    except CommandFailed as gone:
+        if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
+            raise
+        behind = _first_behind(target, name, ordinal)
+        # A chain has no holes. An engine of an earlier release names only the run before.
+        first = None if behind is None else behind.first_of_chain or behind.continues
+        if behind is None or first is None or first > ordinal:
+            raise
+        print_note(f"{visible(name)}/{ordinal} is gone; run {behind.ordinal} continues it")
+        return behind
+
+
+def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
+    """Return the next run that is kept; retention may take one between the list and the look."""
+    while (kept := kept_behind(target, name, ordinal)) is not None:
+        try:
+            return _ask(target, name, kept)
+        except CommandFailed as gone:
+            if gone.exit_code != ExitCode.NOT_FOUND:
+                raise
+            ordinal = kept
+    return None
+
+
+def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
+    request = AskRun(name, ordinal, full_inputs=False)
+    return target.ask(request, Shown, lambda: _nobody(target.directory)).info
+
+
+def state_of(info: RunInfo) -> tuple[str, ...]:
+    """Say where a run is, in one line."""
+    what = [_pending_text(op) for op in info.pending]
+    waits = f"waits for {', '.join(what)}" if what else ""
+    held = f"held ({info.held})" if info.held else ""
+    return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
+
+
+def _pending_text(op: PendingOperation) -> str:
+    attempt = f", attempt {op.attempt}" if op.attempt > 1 else ""
+    return f"{op.kind} '{op.name}' (position {op.position}{attempt})"
+
+
+def _nobody(directory: Path) -> Shown:
+    raise CommandFailed(
+        ExitCode.UNAVAILABLE,
+        f"no process has {directory} open, so no run moves: start your application, or look at the"
+        " run with `fusee runs show`",
+    )

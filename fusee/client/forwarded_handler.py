@@ -1,0 +1,244 @@
+"""Calls of other replicas, carried out by the engine that leads.
+
+What the origin has checked against its own workflows is checked again against those of this
+process, before anything is appended: two releases may run side by side (rule CA-3).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from fusee.api.envelopes import Answer, Part, Unread, encode
+from fusee.api.requests import (
+    Start,
+)
+from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
+    DecodeError,
+    EngineError,
+    EngineStopped,
+    NotPrimary,
+    Overloaded,
+    PayloadMismatch,
+    UnknownWorkflow,
+)
+from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
+from fusee.base.limits import (
+    ADMIN_ANSWER_BYTES_MAX,
+    ANSWER_PART_BYTES_MAX,
+    CALLS_AWAY_MAX,
+    WAITING_CALLS_MAX,
+)
+from fusee.base.names import check_id
+from fusee.base.version import __version__
+from fusee.client.pending_requests import SEND_AGAIN_S
+from fusee.record.failure.encode import encode_failure
+from fusee.wire.calls import Elsewhere, Refused
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.api.envelopes import Call
+    from fusee.api.requests import Request
+    from fusee.client.local import Client
+    from fusee.sdk.registry import Registry
+    from fusee.sdk.workflow import Workflow
+    from fusee.wire.calls import Answered, CallTransport
+
+_CALLS_MAX = CALLS_AWAY_MAX + WAITING_CALLS_MAX
+"""What one origin may have here; it counts itself, so more is a bug of it."""
+
+
+class Serving:
+    """Answers calls that travelled here."""
+
+    def __init__(
+        self,
+        here: Client,
+        leads: Callable[[], bool],
+        registry: Registry,
+        transport: CallTransport,
+        *,
+        replica: str,
+        accepts_unknown_workflows: bool,
+    ) -> None:
+        self._here = here
+        self._leads = leads
+        self._registry = registry
+        self._transport = transport
+        self._replica = replica
+        self._accepts_unknown_workflows = accepts_unknown_workflows
+        self._calls: dict[tuple[int, int], asyncio.Task[None]] = {}
+        self._counts: Counter[int] = Counter()
+        """So many of them are of the replica in each slot."""
+        self._taken: dict[tuple[int, int], asyncio.Future[None]] = {}
+        """Of large answers: whether the last part has arrived."""
+        self._lines: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
+        """Held by the one answer to a slot that waits for room; the others wait behind it."""
+
+    def called(self, slot: int, call: Call) -> None:
+        """A replica asks for something. It is answered, unless it hangs up before."""
+        if not self._leads():
+            answer = Answer(call.number, Elsewhere(may_have_begun=False))
+            if self._transport.send(slot, encode(answer)):
+                return
+        key = slot, call.number
+        if key in self._calls or self._counts[slot] >= _CALLS_MAX:
+            self._transport.hang_up(slot, "calls without end")
+            return
+        task = asyncio.get_running_loop().create_task(self._serve(slot, call))
+        self._calls[key] = task
+        self._counts[slot] += 1
+        task.add_done_callback(lambda _: self._served(slot, call.number))
+
+    def _served(self, slot: int, number: int) -> None:
+        del self._calls[slot, number]
+        self._counts[slot] -= 1
+
+    def forget(self, slot: int, number: int) -> None:
+        """Nobody waits for a call any more."""
+        task = self._calls.get((slot, number))
+        if task is not None:
+            task.cancel()
+
+    def more(self, slot: int, number: int) -> None:
+        """A part of an answer has arrived."""
+        taken = self._taken.get((slot, number))
+        if taken is not None and not taken.done():
+            taken.set_result(None)
+
+    def disconnected(self, slot: int) -> None:
+        """A replica cannot be answered any more; it asks again, here or elsewhere."""
+        for (origin, _), task in list(self._calls.items()):
+            if origin == slot:
+                task.cancel()
+
+    def close(self) -> None:
+        """Carry out nothing any more."""
+        for task in list(self._calls.values()):
+            task.cancel()
+
+    # ------------------------------------------------------------ one call
+
+    async def _serve(self, slot: int, call: Call) -> None:
+        timeout_s = None if call.timeout_ms is None else call.timeout_ms / 1000
+        limit = asyncio.timeout(timeout_s)
+        answered: Answered
+        try:
+            async with limit:
+                answered = await self._carry_out(call.asked)
+        except (NotPrimary, EngineStopped):
+            answered = Elsewhere(may_have_begun=True)
+        except Exception as error:
+            if limit.expired():
+                return  # The origin has given up at the same time.
+            # An error that has stopped the engine is no answer.
+            stopped = self._here.core.closing
+            level = self._here.format_level
+            answered = Elsewhere(may_have_begun=True) if stopped else _refusal(error, level)
+        await self._answer(slot, call.number, answered)
+
+    async def _answer(self, slot: int, number: int, answered: Answered) -> None:
+        data = encode(Answer(number, answered))
+        if len(data) > ADMIN_ANSWER_BYTES_MAX:
+            error = Overloaded(
+                f"the answer has {len(data):,} bytes, more than travels between replicas: ask for"
+                f" less, or ask on the primary, replica {self._replica}"
+            )
+            data = encode(Answer(number, _refusal(error, self._here.format_level)))
+        if len(data) <= ANSWER_PART_BYTES_MAX:
+            await self._send(slot, data)
+        else:
+            await self._send_parts(slot, number, data)
+
+    async def _send(self, slot: int, data: bytes) -> None:
+        """Send when there is room: whoever asked may wait for ever for an answer that is dropped.
+
+        Where the connection has ended that is told (PL-4), and `disconnected` cancels this.
+        """
+        line = self._lines[slot]
+        if line.locked() or not self._transport.send(slot, data):
+            async with line:
+                while not self._transport.send(slot, data):  # noqa: ASYNC110 - another thread writes
+                    await asyncio.sleep(SEND_AGAIN_S)
+
+    async def _send_parts(self, slot: int, number: int, data: bytes) -> None:
+        """Send an answer that is larger than a frame: lists of runs are, and whole journals."""
+        key, last = (slot, number), (len(data) - 1) // ANSWER_PART_BYTES_MAX
+        try:
+            for place in range(last + 1):
+                start = place * ANSWER_PART_BYTES_MAX
+                some = data[start : start + ANSWER_PART_BYTES_MAX]
+                taken = self._taken[key] = asyncio.get_running_loop().create_future()
+                await self._send(slot, encode(Part(number, some, place == last)))
+                if place == last:
+                    return
+                await taken  # One part at a time: an answer must not fill the line.
+        finally:
+            self._taken.pop(key, None)
+
+    async def _carry_out(self, asked: Request[Any] | Unread) -> Answered:
+        if isinstance(asked, Unread):
+            raise EngineError(
+                f"the primary, replica {self._replica} of release {__version__}, does not"
+                f" understand this call: {asked.text}"
+            )
+        request: Request[Any] = self._checked_start(asked) if isinstance(asked, Start) else asked
+        return request.answer_of(await self._here.call(request))
+
+    def _checked_start(self, asked: Start) -> Start:
+        """Return a start with the retention that its run is to have, or raise why it is refused."""
+        check_id(asked.workflow_id, what="workflow ID")
+        workflow = self._registry.find(asked.workflow, asked.version)
+        if self._here.core.table.of_request(asked.workflow_id, asked.request_id) is not None:
+            retention_s = 0  # A primary of another release has begun the run already.
+        elif workflow is None:
+            retention_s = self._retention_without_code(asked)
+        else:
+            self._check_input(workflow, asked)
+            retention_s = workflow.retention_s
+        return replace(asked, retention_s=retention_s, is_acknowledged=True)
+
+    def _retention_without_code(self, asked: Start) -> int:
+        """Accept a start that only its origin can run: it is held until such a replica leads."""
+        if not self._accepts_unknown_workflows:
+            advice = (
+                "roll out the release that has it to all replicas first, or set"
+                " accept_unknown_workflows = true to hold such runs until a replica that has it"
+                " leads"
+            )
+        elif asked.on_conflict == "terminate_existing":
+            advice = (
+                "accept_unknown_workflows does not apply with terminate_existing, which would end a"
+                " run for one that cannot move. Start it again when the deploy has finished"
+            )
+        elif asked.retention_s is None:
+            advice = level_needed("accept_unknown_workflows", FormatLevel.START_CONTEXT)
+        else:
+            return asked.retention_s
+        known = ", ".join(self._registry.versions(asked.workflow)) or "none"
+        raise UnknownWorkflow(
+            f"workflow {asked.workflow}@{asked.version} is not registered with the primary,"
+            f" replica {self._replica} (registered versions: {known}): {advice}"
+        )
+
+    def _check_input(self, workflow: Workflow[Any, Any], asked: Start) -> None:
+        try:
+            workflow.signature.decode_call(asked.input)
+        except DecodeError as error:
+            text = f"the primary, replica {self._replica}, reads other arguments: {error}"
+            raise PayloadMismatch(text) from None
+
+
+def _refusal(error: Exception, format_level: int) -> Refused:
+    """Return an error as it travels. The run that it tells of travels as its ordinal."""
+    ordinal = 0
+    if isinstance(error, AlreadyRunning | AlreadyFinished):
+        run: Any = error.run
+        ordinal, error.run = run.ordinal, None
+    return Refused(call_at_level(format_level, encode_failure, error.with_traceback(None)), ordinal)

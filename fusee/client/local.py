@@ -1,0 +1,404 @@
+"""Calls into a running engine: each returns once what it tells is committed.
+
+Everything that leaves here waits at the engine's gate for the ticket it depends on,
+refusals included. When the engine stops, every waiter gets `EngineStopped`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+
+from msgspec.structs import astuple
+
+from fusee.api import requests
+from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded, RunStoreDamaged
+from fusee.base.ids import Ticket
+from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
+from fusee.base.names import check_id
+from fusee.base.version import __version__
+from fusee.client.results import Unheard, within
+from fusee.client.waiters import tell
+from fusee.engine import describe
+from fusee.engine.commands import delete, messages, start
+from fusee.engine.commands.start import StartPolicy
+from fusee.engine.commit_log import Pressure
+from fusee.engine.list_types import Wanted
+from fusee.engine.run_state import Finished, Run
+from fusee.record.codec.payload import large_payload
+from fusee.record.kinds import Closed, Started, Status
+from fusee.wire.calls import Began
+
+if TYPE_CHECKING:
+    from fusee.client.search import Finding
+    from fusee.engine.commands.delete import Deleted
+    from fusee.engine.core import Core
+    from fusee.engine.list_types import Found, RunCount
+
+T = TypeVar("T")
+P = ParamSpec("P")
+
+ADMISSION_TIMEOUT_S = 30.0
+_CONTINUED, _FAILED, _NO_PRESSURE = Status.CONTINUED, Status.FAILED, Pressure.NONE
+
+
+class Client:
+    """The calls of one engine, on its loop."""
+
+    def __init__(
+        self,
+        core: Core,
+        loop: asyncio.AbstractEventLoop,
+        check_usable: Callable[[], None],
+        warn: Callable[[str], None],
+        on_bug: Callable[[BaseException], None],
+        entropy: Callable[[int], bytes],
+        confirm: Callable[[Callable[[bool], object]], None] | None = None,
+        *,
+        python: str,
+    ) -> None:
+        self.core = core
+        self._loop = loop
+        self._check_usable = check_usable
+        self._warn = warn
+        self._on_bug = on_bug
+        self.entropy = entropy
+        """Makes the identities of calls that bring none."""
+        self._confirm = confirm
+        """Asks the group whether this engine still leads; None where nobody else can."""
+        self.finding: Finding | None = None
+        """Asks the run store; None where there is none."""
+        self._waiters: set[asyncio.Future[Any]] = set()
+        self._unheard = Unheard(core, loop)
+        self.waiting_for_room = 0
+        """How many calls wait for the pressure to fall."""
+        self._room: asyncio.Event = asyncio.Event()
+        self._python = python
+        self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
+            requests.Start: self._start,
+            requests.Signal: self._signal,
+            requests.Query: self._query,
+            requests.Delete: self._delete,
+            requests.Result: self._result,
+            requests.Show: self._show,
+            requests.Newest: self._newest,
+            requests.Runs: self._runs,
+            requests.Count: self._count,
+            requests.Outcomes: self._accept_outcomes,
+        }
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self.core.log.format_level
+
+    def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
+        """Carry out a request on this engine; see `api.requests.Caller`."""
+        return self._handlers[type(request)](request)
+
+    # ------------------------------------------------------------ waiting
+
+    async def _wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
+        """Wait for one answer; `begin` is given the function that takes it."""
+        future: asyncio.Future[Any] = self._loop.create_future()
+        self._guarded(begin, partial(self._answer, future))
+        return await self._heard(future)
+
+    def _answer(self, future: asyncio.Future[Any], value: object) -> None:
+        if not future.done():
+            future.set_result(value)
+            self.core.has_answered = True
+
+    async def _heard(self, future: asyncio.Future[T]) -> T:
+        self._waiters.add(future)
+        try:
+            return await future
+        finally:
+            self._waiters.discard(future)
+
+    async def _confirmed(self) -> None:
+        """Wait until a quorum says that this engine led when it looked (Q-1, CA-2, K-2).
+
+        For answers that tell what is. An ack needs none: its own record is committed.
+        """
+        if self._confirm is None:
+            return
+        if self.core.gate.shut:  # Who is between two waits was not told why (CA-10).
+            self._check_usable()
+        future: asyncio.Future[bool] = self._loop.create_future()
+        self._confirm(partial(self._answer, future))
+        if not await self._heard(future):
+            raise NotPrimary("this replica has lost the lead; the answer is the next primary's")
+
+    def _guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call into the engine. What it does not refuse but trips over stops it.
+
+        A call that broke off may have left half of a change in memory, and nothing that
+        rests on that may ever commit. A damaged run is met before anything changes: only who
+        asked for it hears of that.
+        """
+        try:
+            return call(*args, **kwargs)
+        except (messages.Refused, RunStoreDamaged):
+            raise
+        except BaseException as error:
+            self._on_bug(error)
+            raise
+
+    async def committed(self, ticket: Ticket) -> None:
+        """Wait until everything up to `ticket` survives."""
+        future: asyncio.Future[None] = self._loop.create_future()
+        self.core.gate.when(ticket, partial(self._answer, future), None)
+        await self._heard(future)
+
+    def lose(self, error: NotPrimary) -> None:
+        """The engine leads no more: by and by all waiters hear it, and ask who does."""
+        waiters, self._waiters = self._waiters, set()
+        tell(self._loop, waiters, lambda: error)
+        self._room.set()
+
+    def stop(self, error: EngineStopped) -> None:
+        """The engine has stopped: every waiter hears it."""
+        for future in self._waiters:
+            if not future.done():
+                future.set_exception(error)
+        self._waiters.clear()
+        self._unheard.tell()
+        self._room.set()
+
+    def room_again(self) -> None:
+        """Wake the calls that wait for room, if the log takes new work again."""
+        if not self._is_under_pressure():
+            self._room.set()
+
+    async def _admit(self) -> None:
+        """Wait while the log is under pressure. Raises `Overloaded`; nothing is appended then."""
+        self._check_usable()
+        if self.core.log.pressure is _NO_PRESSURE:
+            return
+        if self.waiting_for_room >= WAITING_CALLS_MAX:
+            raise Overloaded(
+                f"{WAITING_CALLS_MAX} calls wait for the disk already; try again later"
+            )
+        self.waiting_for_room += 1
+        try:
+            async with asyncio.timeout(ADMISSION_TIMEOUT_S):
+                while self._is_under_pressure():
+                    self._room.clear()
+                    await self._room.wait()
+                    self._check_usable()
+        except TimeoutError:
+            text = f"the disk did not catch up within {ADMISSION_TIMEOUT_S:g} s; nothing was done"
+            raise Overloaded(text) from None
+        finally:
+            self.waiting_for_room -= 1
+
+    def _is_under_pressure(self) -> bool:
+        return self.core.log.pressure is not _NO_PRESSURE
+
+    async def _refusing(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Make a call of the engine; a refusal leaves once what it rests on is committed."""
+        try:
+            return self._guarded(call, *args, **kwargs)
+        except messages.Refused as refused:
+            await self.committed(refused.ticket)
+            await self._confirmed()
+            error: FuseeError = refused.error
+        raise error
+
+    # ------------------------------------------------------------ calls
+
+    async def _start(self, request: requests.Start) -> Began:
+        workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
+        assert request.retention_s is not None, "the engine that has the workflow has set it"
+        await self._admit()
+        trace_context = request.trace_context
+        if trace_context:
+            trace_context = request.at_level(self.core.log.format_level).trace_context
+        started = Started(
+            request.workflow,
+            request.version,
+            request.input,
+            request.request_id,
+            self.core.log.now_us(),
+            self._python,
+            __version__,
+            request.retention_s,
+            request.attributes,
+            trace_context,
+            self.core.log.format_level,
+        )
+        if len(started.input) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
+        admitted = await self._refusing(start.start, self.core, workflow_id, started, policy)
+        if admitted.warning:
+            self._warn(admitted.warning)
+        if admitted.input_differs:
+            self._warn(f"start of {workflow_id!r}: the run that was found has another input")
+        if request.is_acknowledged:
+            await self.committed(admitted.ticket)
+            if not admitted.started_by_me:
+                await self._confirmed()
+        return Began(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
+
+    async def _signal(self, request: requests.Signal) -> bool:
+        workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
+        await self._admit()
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
+        given = self.entropy(16).hex() if signal_id is None else signal_id
+        unique = check_id(given, what="signal_id")
+        signalled = await self._refusing(
+            messages.signal, self.core, workflow_id, ordinal, name, unique, payload, since
+        )
+        if signalled.input_differs:
+            self._warn(f"signal {unique!r} of {workflow_id!r} came again with another value")
+        await self.committed(signalled.ticket)
+        return signalled.input_differs
+
+    async def _delete(self, request: requests.Delete) -> Deleted:
+        workflow_id, ordinal = request.workflow_id, request.ordinal
+        await self._admit()
+        deleted, ticket = await self._refusing(delete.delete, self.core, workflow_id, ordinal)
+        await self.committed(ticket)
+        if not deleted.was_there:
+            await self._confirmed()
+        return deleted
+
+    async def _accept_outcomes(self, request: requests.Outcomes) -> None:
+        """Record what functions of an earlier primary have finished, where it is still wanted.
+
+        Returns once that is durable, so that the sender may forget the outcomes.
+        """
+        # Loaded here: an engine that is alone has no earlier primary.
+        from fusee.engine.outcome_transfer import accept
+
+        await self._admit()
+        self._guarded(accept, self.core, request.outcomes)
+        await self.committed(self.core.log.appended)
+        await self._confirmed()  # A primary that is itself deposed may not know these steps.
+
+    async def _query(self, request: requests.Query) -> bytes:
+        """Ask a run; the answer waits until the state it reads is durable."""
+        self._check_usable()
+        workflow_id, ordinal, name, payload = astuple(request)
+        answer = await self._wait(
+            lambda take: messages.query(self.core, workflow_id, ordinal, name, payload, take)
+        )
+        await self._confirmed()
+        if isinstance(answer, BaseException):
+            raise answer
+        assert isinstance(answer, bytes)
+        return answer
+
+    async def _not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
+        """Return the error for a run that is not there, once that fact is durable."""
+        error = messages.not_found(self.core.table, workflow_id, ordinal)
+        await self.committed(self.core.log.appended)
+        await self._confirmed()
+        return error
+
+    async def _show(
+        self, request: requests.Show
+    ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+        def look(found: Run | Finished) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+            info = describe.describe(found, self.core.journal_limits)
+            if not request.with_journal:
+                return info, []
+            return info, describe.journal(found, full_inputs=request.full_inputs)
+
+        return await self._view(request.workflow_id, request.ordinal, look)
+
+    async def _newest(self, request: requests.Newest) -> int:
+        return await self._view(request.workflow_id, None, lambda found: found.ordinal)
+
+    async def _view(
+        self, workflow_id: str, ordinal: int | None, look: Callable[[Run | Finished], T]
+    ) -> T:
+        self._check_usable()
+        found = self.core.table.find(workflow_id, ordinal)
+        if found is None:
+            raise await self._not_found(workflow_id, ordinal)
+        seen = look(found)
+        await self.committed(_ticket_of(found))
+        await self._confirmed()
+        return seen
+
+    async def _runs(self, request: requests.Runs) -> Found:
+        return await self._found(lambda finding: finding.find(Wanted(*astuple(request))))
+
+    async def _count(self, request: requests.Count) -> RunCount:
+        wanted = Wanted(request.query, keys=request.keys)
+        return await self._found(lambda finding: finding.count(wanted))
+
+    async def _found(self, ask: Callable[[Finding], Coroutine[Any, Any, T]]) -> T:
+        # First, for then the engine has heard of all that its node had decided (FR-2).
+        await self._confirmed()
+        self._check_usable()
+        assert self.finding is not None, "an engine without a run store lists nothing"
+        future: asyncio.Future[T] = self._loop.create_future()
+
+        def take(answer: asyncio.Task[T]) -> None:
+            error = None if answer.cancelled() else answer.exception()
+            if future.done():
+                return  # The engine has stopped meanwhile, or nobody waits any more.
+            if error is None:
+                future.set_result(answer.result())
+            else:
+                future.set_exception(error)
+
+        asking = self._loop.create_task(ask(self.finding))
+        asking.add_done_callback(take)
+        try:
+            return await self._heard(future)
+        except Exception:
+            self._check_usable()  # The store may be closed because another replica leads.
+            raise
+        finally:
+            asking.cancel()
+
+    async def _result(self, request: requests.Result) -> tuple[int, Closed]:
+        """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
+        self._check_usable()
+        table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
+        found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
+        if found is None:
+            raise await self._not_found(workflow_id, asked)
+        ordinal = asked or found.ordinal
+        if request.timeout_s is not None:
+            del found
+            unlimited = self._result(requests.Result(workflow_id, ordinal))
+            return await within(unlimited, request.timeout_s, workflow_id)
+        while True:
+            key = found.workflow_id, found.ordinal
+            if found.closed_status is None:
+                del found  # A waiter must not keep a run in memory (PK-5).
+                future: asyncio.Future[Run] = self._loop.create_future()
+                take = partial(self._answer, future)
+                table.awaited.setdefault(key, []).append(take)
+                self._waiters.add(future)
+                try:
+                    found = await future
+                except BaseException:
+                    table.stop_waiting(key, take)
+                    raise
+                finally:
+                    self._waiters.discard(future)
+            elif isinstance(found, Run):
+                await self.committed(found.last_ticket)
+            if found.closed_status is not _CONTINUED:
+                break
+            following = table.follow(*key)
+            if following is None:  # It was deleted while the waiters were told of this end.
+                raise messages.not_found(table, *key)
+            self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
+            found, following = following, None
+        if found.closed_status is _FAILED:
+            self._unheard.hear(f"{found.workflow_id}/{found.ordinal}")
+        return ordinal, found.closed()
+
+
+def _ticket_of(found: Run | Finished) -> Ticket:
+    return Ticket(0) if isinstance(found, Finished) else found.last_ticket

@@ -1,0 +1,108 @@
+"""The end of a run as whoever waits for it gets it: a value, or an error."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from fusee.base.durations import seconds
+from fusee.base.errors import (
+    StepFailed,
+    WorkflowCancelled,
+    WorkflowFailed,
+    WorkflowTerminated,
+    WorkflowTimedOut,
+)
+from fusee.engine.core import WARNING
+from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.recorded import text_of
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from fusee.engine.core import Core
+    from fusee.record.codec.payload import Codec
+    from fusee.record.kinds import Closed
+    from fusee.sdk.retry import Duration
+
+T = TypeVar("T")
+
+UNHEARD_S = 1.0
+"""So long whoever started a run has to ask for its result, before the log tells of the failure."""
+UNHEARD_MAX = 1_000
+
+
+async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str) -> T:
+    """Wait for the end of a run, and no longer than a timeout."""
+    if timeout is None:
+        return await waiting
+    timeout_s = seconds(timeout)
+    try:
+        async with asyncio.timeout(timeout_s):
+            return await waiting
+    except TimeoutError:
+        text = (
+            f"run {workflow_id!r} did not end within {timeout_s:g} s; only the wait is over, and"
+            " describe() says where the run is"
+        )
+        raise TimeoutError(text) from None
+
+
+def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
+    """Return the value a run ended with, or raise what it ended by."""
+    if closed.status == Status.COMPLETED:
+        return codec.decode(closed.payload)
+    match Status(closed.status):
+        case Status.FAILED:
+            error = decode_failure(closed.payload)
+            name = type(error).__name__
+            if isinstance(error, StepFailed) and error.type:
+                name = error.type  # Its class cannot be rebuilt here, but has a name.
+            raise WorkflowFailed(f"run {key} failed: {name}: {text_of(error)}") from error
+        case Status.TERMINATED:
+            raise WorkflowTerminated(f"run {key} was terminated: {closed.reason}")
+        case Status.CANCELLED:
+            raise WorkflowCancelled(f"run {key} was cancelled: {closed.reason}")
+        case Status.TIMED_OUT:
+            raise WorkflowTimedOut(f"run {key} reached its time limit")
+        case _:
+            raise AssertionError(f"run {key} ended as {closed.status}")
+
+
+class Unheard:
+    """Failures that nobody waited for: the log tells of those that nobody asks for soon, either.
+
+    A run may fail before its caller, whom `start` has just told of it, can ask for the result. So
+    may one that continues another.
+    """
+
+    def __init__(self, core: Core, loop: asyncio.AbstractEventLoop) -> None:
+        self._core = core
+        self._loop = loop
+        self._failures: dict[str, str] = {}
+        """What the code did, by run."""
+        self._timer: asyncio.TimerHandle | None = None
+        core.on_unheard = self._note
+
+    def _note(self, failure: tuple[str, str]) -> None:
+        run_key, how = failure
+        self._failures[run_key] = how
+        if len(self._failures) >= UNHEARD_MAX:
+            self.tell()
+        elif self._timer is None:
+            self._timer = self._loop.call_later(UNHEARD_S, self.tell)
+
+    def hear(self, run_key: str) -> None:
+        """Somebody gets the end of a run."""
+        self._failures.pop(run_key, None)
+
+    def tell(self) -> None:
+        """Tell of all that nobody has asked for."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        failures, self._failures = self._failures, {}
+        for key, how in failures.items():
+            text = f"run {key} failed, and nobody waits for its result: the code {how}"
+            self._core.say([(WARNING, text)])

@@ -1,0 +1,175 @@
+"""Lists and counts of an engine: asked of its run store, beside the application's loop.
+
+    call ── the store has what was committed at its arrival ──> Finder, in a thread ──> answer
+
+One query at a time has the connection, and the others wait for it: each may look at a million runs.
+A query that nobody waits for any more is broken off.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from threading import Lock
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from fusee.base.errors import Overloaded
+from fusee.base.limits import SEARCHES_MAX
+from fusee.engine.run_state import Run
+from fusee.io.host.background import BREAKS_MAX, END_S_MAX, beside
+from fusee.store.failures import unreadable
+from fusee.store.search.executor import Finder
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from fusee.engine.core import Core
+    from fusee.engine.list_types import Found, Held, RunCount, Wanted
+    from fusee.engine.run_state import Finished
+    from fusee.io.host.environment import Aside
+    from fusee.io.host.wakeup import Wake
+    from fusee.store.location import Place
+    from fusee.store.reader import Reader
+
+T = TypeVar("T")
+
+
+class Store(Protocol):
+    """What is asked of the keeper of a run store."""
+
+    def when_applied(self, op: int, then: Callable[[BaseException | None], object]) -> None:
+        """Call `then` once the store has a batch, or with the reason why it will not."""
+        ...
+
+
+class SearchableStore(Protocol):
+    """The open run store that queries read."""
+
+    @property
+    def index(self) -> Reader:
+        """The engine's own reader, which knows whether the store is still trusted."""
+        ...
+
+    @property
+    def on_damage(self) -> Callable[[], object]:
+        """The function to call when a query finds the store corrupt."""
+        ...
+
+    @property
+    def place(self) -> Place:
+        """The location of the current database."""
+        ...
+
+
+class Finding:
+    """Answers queries for the runs of one engine, on its loop."""
+
+    def __init__(
+        self,
+        core: Core,
+        store: Store,
+        stored: SearchableStore,
+        feed: Callable[[], object],
+        run_aside: Callable[[Callable[[], None], str], Aside],
+        wake: Wake,
+        code: Sequence[tuple[str, str]],
+    ) -> None:
+        """`feed` hands to the store whatever is committed, at once. `code` is `Finder`'s."""
+        self._code = code
+        self._feed = feed
+        self._core = core
+        self._store = store
+        self._stored = stored
+        self._finder: Finder | None = None
+        self._run_aside = run_aside
+        self._wake = wake
+        self._turn = asyncio.Lock()
+        self._in_use = Lock()
+        """Held by the thread that uses the connection, so that `close` can wait for it."""
+        self._asked = 0
+
+    async def find(self, wanted: Wanted) -> Found:
+        """Return one page of a list. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
+        return await self._answer(lambda finder, held, now_us: finder.find(wanted, held, now_us))
+
+    async def count(self, wanted: Wanted) -> RunCount:
+        """Count runs. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
+        return await self._answer(lambda finder, held, now_us: finder.count(wanted, held, now_us))
+
+    async def _answer(self, look: Callable[[Finder, Held, int], T]) -> T:
+        if self._asked >= SEARCHES_MAX:
+            raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
+        self._asked += 1
+        try:
+            await self._applied(self._core.log.committed_op)
+            async with self._turn:
+                self._stored.index.check_believed()
+                core = self._core
+                held, now_us = held_of(core.table.in_memory()), core.log.now_us()
+                finder = self._finder = self._finder or self._connected()
+
+                def work() -> T:
+                    with self._in_use:
+                        return look(finder, held, now_us)
+
+                return await beside(
+                    work,
+                    "fusee-finder",
+                    self._run_aside,
+                    self._wake,
+                    break_off=finder.break_off,
+                )
+        finally:
+            self._asked -= 1
+
+    def _connected(self) -> Finder:
+        stored = self._stored
+        try:
+            connection = stored.place.connect()
+        except (sqlite3.Error, OSError) as error:
+            raise unreadable(error) from error
+        return Finder(connection, code=self._code, on_damage=stored.on_damage)
+
+    async def _applied(self, op: int) -> None:
+        """Wait until the store has a batch, so that a list holds what was acknowledged before."""
+        done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+        def then(error: BaseException | None) -> None:
+            if done.done():
+                return
+            if error is None:
+                done.set_result(None)
+            else:
+                done.set_exception(error)
+
+        self._feed()
+        self._store.when_applied(op, then)
+        await done
+
+    def break_off(self) -> None:
+        """End what is under way: the store is about to be closed."""
+        if self._finder is not None:
+            self._finder.break_off()
+
+    def close(self) -> None:
+        """Answer nothing any more. After the store, which in memory has the same connection."""
+        if self._finder is None:
+            return
+        # Python's sqlite3 must not close a connection that another thread uses.
+        for _ in range(BREAKS_MAX):
+            if self._in_use.acquire(timeout=END_S_MAX / BREAKS_MAX):
+                try:
+                    self._finder.close()
+                finally:
+                    self._in_use.release()
+                return
+            self._finder.break_off()
+
+
+def held_of(runs: Iterable[Run | Finished]) -> Held:
+    """Return why runs cannot move, of those that cannot."""
+    return {
+        (run.workflow_id, run.ordinal): run.held.reason
+        for run in runs
+        if isinstance(run, Run) and run.held is not None and run.is_open
+    }

@@ -1,0 +1,98 @@
+"""`engine.runs(...)`: a list that is read page by page while it is gone through."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Self
+
+from fusee.api.requests import Caller, Runs
+from fusee.engine.list_types import PAGE_RUNS, Wanted
+from fusee.record.attributes import AttributeKind
+from fusee.sdk.ops.search import SearchChange
+from fusee.search.expressions import Compare, Contains, Field, Instant, narrowed, text_of
+from fusee.search.parser import parse
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.engine.describe import RunRow
+    from fusee.search.expressions import Condition
+
+
+class RunList:
+    """Runs that match a query: `async for row in engine.runs("status = 'failed'")`.
+
+    Each page is as of the moment when it is read. Runs that begin meanwhile do not move the others.
+    """
+
+    def __init__(
+        self,
+        client: Caller,
+        wanted: Wanted,
+        limit: int | None,
+    ) -> None:
+        if limit is not None and (type(limit) is not int or limit < 1):
+            raise ValueError(f"limit={limit!r}: a whole number of at least 1, or None for all runs")
+        self._client = client
+        self._wanted = wanted
+        self._left = limit
+        self._rows: list[RunRow] = []
+        self._is_done = False
+        self.cursor: str | None = wanted.cursor
+        """Where the next list of this query goes on, once all rows of this one have been read; None
+        where there are no more runs."""
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> RunRow:
+        if not self._rows and not self._is_done:
+            await self._read()
+        if not self._rows:
+            raise StopAsyncIteration
+        return self._rows.pop()
+
+    async def _read(self) -> None:
+        size = PAGE_RUNS if self._left is None else min(self._left, PAGE_RUNS)
+        page = Runs(self._wanted.query, size, self.cursor, self._wanted.keys)
+        found = await self._client.call(page)
+        self._rows = found.rows[::-1]
+        self.cursor = found.cursor
+        if self._left is not None:
+            self._left -= len(found.rows)
+        self._is_done = found.cursor is None or self._left == 0
+
+
+def matching(query: str, match: Iterable[SearchChange], cursor: str | None = None) -> Wanted:
+    """Return a query for runs that have these values as well. Raises `BadQuery`.
+
+    Values do not pass through a text that somebody put together, and their keys are declared by
+    whoever asks: that no run has one yet is no mistake.
+    """
+    if not isinstance(query, str):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"query={query!r}: pass a text, or leave it out for all runs")
+    if not isinstance(cursor, str | None):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"cursor={cursor!r}: pass the `cursor` of an earlier list")
+    tests: list[Condition] = []
+    keys: dict[str, int] = {}
+    for change in match:
+        if not isinstance(change, SearchChange):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f"match takes values of search keys, [key.set(value)], not {change!r}")
+        name, attribute = change.name, change.attribute
+        if attribute is None:
+            raise ValueError(f"match takes values, key.set(...); for none write '{name} IS NULL'")
+        if attribute.value == ():
+            raise ValueError(
+                f"match has an empty list for '{name}', which every run would pass; leave it out"
+                f" for all runs, or write '{name} IS NULL' for those without items"
+            )
+        keys[name] = attribute.kind
+        field, value = Field(name), attribute.value
+        if isinstance(value, tuple):
+            tests += [Contains(field, item) for item in value]
+        elif attribute.kind == AttributeKind.TIME:
+            tests.append(Compare(field, "=", Instant(int(value))))
+        else:
+            tests.append(Compare(field, "=", value))
+    return Wanted(
+        text_of(narrowed(parse(query), tests)) if tests else query, cursor=cursor, keys=keys
+    )

@@ -1,0 +1,1 @@
+"""The engine's side of client requests: start, signal, query and delete."""

@@ -1,0 +1,182 @@
+"""Starts: who may begin a run of an ID, decided before anything is appended.
+
+    state of the ID   on_conflict (running)              reuse (finished)
+    never used        start                              start
+    running           fail | use_existing | terminate_existing
+    completed                                            allow_failed_only: refuse | allow | reject
+    failed and so on                                     allow_failed_only: start  | allow | reject
+
+Every start has a request id: the same ID with the same request is the same run, before any
+policy, so that a start repeated by its client never makes two runs and never complains
+about itself (ID-2), whichever replica leads (K-1) and however little is left of the log (K-3).
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING, Literal
+
+import msgspec
+
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
+from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
+from fusee.engine.commands.messages import Refused, ticket_of
+from fusee.engine.run_state import Finished, records_of
+from fusee.engine.turns import closed
+from fusee.journal.texts import operation_text
+from fusee.record.codec.exact import is_same_payload
+from fusee.record.group import CLOSES, STARTS
+from fusee.record.kinds import SCHEDULED_READ_ONLY, Closed, OpKind, Scheduled, Started, Status
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import Run
+
+OnConflict = Literal["fail", "use_existing", "terminate_existing"]
+Reuse = Literal["allow_failed_only", "allow", "reject"]
+_NAMES_MAX = 5
+"""How many operations a warning names."""
+
+
+class StartPolicy(msgspec.Struct, frozen=True):
+    """What happens when the ID is in use, or was."""
+
+    on_conflict: OnConflict = "fail"
+    reuse: Reuse = "allow_failed_only"
+
+
+class Admitted(msgspec.Struct):
+    """Which run a start led to, and the ticket its ack depends on."""
+
+    run: Run | Finished
+    ticket: Ticket
+    started_by_me: bool
+    input_differs: bool = False
+    warning: str = ""
+    """What the log should say about the start, if it may repeat the effects of an earlier run."""
+
+
+def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
+    """Begin a run, or find the one that the policy leads to. Raises `Refused`."""
+    if not core.table.last_ordinal(workflow_id):
+        return _begin(core, workflow_id, started)
+    known = core.table.of_request(workflow_id, started.request_id)
+    if known is not None:
+        # The one that the request began, and not one that continues it: handles lead on (CN-4).
+        first = core.table.find(workflow_id, known.first_ordinal)
+        if first is None:
+            # It was deleted, and its input with it; the newest that continues it stands for it.
+            return Admitted(known, ticket_of(core, known), True)
+        return Admitted(first, ticket_of(core, first), True, _input_differs(first.facts(), started))
+    before = core.table.latest(workflow_id)
+    if before is None:
+        return _begin(core, workflow_id, started)
+    if not isinstance(before, Finished) and before.is_open:
+        return _conflict(core, before, started, policy)
+    status = before.closed_status
+    assert status is not None, "a closed run has a final status"
+    if policy.reuse == "allow" or (
+        policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
+    ):
+        admitted = _begin(core, workflow_id, started)
+        if status is not Status.COMPLETED:
+            admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
+        return admitted
+    how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
+    raise Refused(
+        AlreadyFinished(
+            f"{how} and reuse={policy.reuse!r} forbids another; choose another ID, or start "
+            "with engine.options(reuse='allow')",
+            before,
+        ),
+        ticket_of(core, before),
+    )
+
+
+def _input_differs(recorded: Started, repeated: Started) -> bool:
+    return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
+
+
+def _repeat_warning(before: Run | Finished, status: Status, ordinal: int) -> str:
+    """Return a warning if a run that did not complete may have had effects, else ""."""
+    try:
+        turns = records_of(before)
+    except (msgspec.MsgspecError, UnicodeDecodeError):  # A damaged journal must not stop a start.
+        turns = None
+    names = dict.fromkeys(
+        operation_text(record.op, record.name)
+        for turn in turns or ()
+        for record in turn
+        if isinstance(record, Scheduled) and _has_effects(record)
+    )
+    if names:
+        shown = ", ".join(islice(names, _NAMES_MAX))
+        more = len(names) - _NAMES_MAX
+        effects = f"after calling {shown}" + (f" and {more} more" if more > 0 else "")
+    elif turns is None or before.continues is not None:
+        effects = "and may have had effects"
+    else:
+        return ""
+    return (
+        f"run {before.workflow_id}/{ordinal} starts from the beginning. The previous run,"
+        f" {before.workflow_id}/{before.ordinal}, ended as {status.name.lower()} {effects}. The new"
+        " run has new idempotency keys, so those effects may happen twice; to refuse such a start,"
+        " use engine.options(reuse='reject')"
+    )
+
+
+def _has_effects(record: Scheduled) -> bool:
+    if record.op == OpKind.STEP:
+        return not record.flags & SCHEDULED_READ_ONLY
+    return record.op == OpKind.MESSAGE
+
+
+def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Admitted:
+    """The ID has an open run."""
+    facts = run.facts()
+    if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
+        what = f"run {run.key} of this ID is open and runs {facts.workflow!r}"
+        raise Refused(AlreadyRunning(f"{what}, not {started.workflow!r}", run), run.last_ticket)
+    match policy.on_conflict:
+        case "use_existing":
+            return Admitted(run, run.last_ticket, False, _input_differs(facts, started))
+        case "terminate_existing":
+            if core.storage_full:
+                raise _no_room(core)
+            return _replace(core, run, started)
+        case "fail":
+            error = AlreadyRunning(
+                f"run {run.key} of this ID is open; use another ID, or "
+                "engine.options(on_conflict='use_existing')",
+                run,
+            )
+            raise Refused(error, run.last_ticket)
+
+
+def _begin(core: Core, workflow_id: str, started: Started) -> Admitted:
+    if core.storage_full:
+        raise _no_room(core)
+    run = core.table.add(workflow_id, started)
+    ticket = core.append(run, [started], STARTS)
+    core.queue(run)
+    return Admitted(run, ticket, True)
+
+
+def _replace(core: Core, run: Run, started: Started) -> Admitted:
+    """End the open run and begin the next one in one atomic group: no gap, no overlap."""
+    end = Closed(Status.TERMINATED, core.log.now_us(), reason="replaced by a newer start")
+    core.table.close(run, Status.TERMINATED)
+    fresh = core.table.add(run.workflow_id, started)
+    ticket = core.append_together([(run, [end], CLOSES), (fresh, [started], STARTS)])
+    closed(core, run)
+    core.queue(fresh)
+    return Admitted(fresh, ticket, True)
+
+
+def _no_room(core: Core) -> Refused:
+    error = StorageFull(
+        "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
+        f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
+    )
+    return Refused(error, core.gate.committed)

@@ -1,0 +1,463 @@
+"""What people see of runs: descriptions, journals, lists. Read from records alone.
+
+The same functions serve a live engine and a directory that nobody has open, so both say
+the same about the same log.
+"""
+
+from __future__ import annotations
+
+import uuid
+from datetime import datetime
+from enum import StrEnum
+from typing import TYPE_CHECKING, cast
+
+import msgspec
+
+from fusee.base.durations import instant
+from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
+from fusee.engine.run_state import Finished, Run, records_of
+from fusee.journal.history import build_history, size_bytes_in
+from fusee.journal.inputs import InputCache, delta_of
+from fusee.journal.texts import operation_text
+from fusee.record.attributes import Attributes
+from fusee.record.codec.exact import plain_payload
+from fusee.record.failure.encode import describe_failure
+from fusee.record.kinds import (
+    SCHEDULED_INPUT_DELTA,
+    AnyRecord,
+    AttemptFailed,
+    Closed,
+    Completed,
+    Continues,
+    Delivered,
+    Described,
+    Drawn,
+    Immediate,
+    OpKind,
+    Outcome,
+    Parked,
+    Scheduled,
+    SignalReceived,
+    Started,
+    Status,
+)
+
+if TYPE_CHECKING:
+    from fusee.engine.program import Wait
+    from fusee.journal.history import History
+    from fusee.journal.machine import JournalLimits
+
+
+class RunStatus(StrEnum):
+    """How far a run is. Once reported, a final status never changes."""
+
+    RUNNING = "running"
+    COMPLETED = "completed"
+    FAILED = "failed"
+    CANCELLED = "cancelled"
+    TERMINATED = "terminated"
+    TIMED_OUT = "timed_out"
+    CONTINUED = "continued"
+
+
+class PendingOperation(msgspec.Struct, frozen=True):
+    """An operation without an outcome. `next_at` is its due time, None when it has none."""
+
+    position: int
+    kind: str
+    name: str
+    attempt: int
+    next_at: datetime | None = None
+    last_error: str | None = None
+    value_type: str | None = None
+    """For a wait, the type of value that it takes. Known only while the code is in memory."""
+
+
+class UnreadSignal(msgspec.Struct, frozen=True):
+    """A signal that no wait has taken."""
+
+    name: str
+    signal_id: str
+    has_wrong_type: bool = False
+    """Whether a wait of its name could not decode it. Known only while the code is in memory."""
+
+
+class RunInfo(msgspec.Struct, frozen=True):
+    """One run as `describe()` returns it. Times are aware and in UTC."""
+
+    id: str
+    ordinal: int
+    workflow: str
+    version: str
+    status: RunStatus
+    started_at: datetime
+    closed_at: datetime | None = None
+    held: str | None = None
+    held_text: str | None = None
+    cancel_requested: bool = False
+    paused: bool = False
+    unread_signals: dict[str, int] = {}
+    pending: list[PendingOperation] = []
+    error: str | None = None
+    waits_for_nothing: str | None = None
+    """Said of a run that nothing can wake: its code waits, and for no operation. Known only
+    while the code is in memory."""
+    code: str | None = None
+    """Where the code waits: "file:line in function". Known only while it is in memory."""
+    continued_as: int | None = None
+    """The run of this ID that continues this one, where its status is `continued`."""
+    continues: int | None = None
+    """The run of this ID that this one continues."""
+    signalled: list[str] = []
+    """The IDs to which its code has sent signals, each once; the first 200."""
+    journal_operations: int = 0
+    journal_bytes: int = 0
+    """Of inputs and outcomes as they are stored, which is what counts against the limit."""
+    journal_operations_max: int | None = None
+    journal_bytes_max: int | None = None
+    """The limits of the engine that answers; None where the files are read without one."""
+    first_of_chain: int | None = None
+    """The run of this ID that began the chain, where this one continues another. It may be gone."""
+    newest_unread_signal: UnreadSignal | None = None
+
+
+class JournalEntry(msgspec.Struct, frozen=True):
+    """One operation of a run, as its journal holds it. `input` and `outcome` are JSON texts."""
+
+    position: int
+    kind: str
+    name: str
+    input: str
+    outcome: str | None
+    status: str
+    """scheduled, value, failure, signal, timed_out; `delivered` says whether the code saw it."""
+    delivered: bool
+    at: datetime
+    took_us: int | None
+    attempts: int
+    errors: list[str] = []
+    input_base: int | None = None
+    """Set if `input` is abbreviated: the position whose input it was stored as a difference from.
+    `input` is then a JSON object with `base`, the whole `size_bytes`, and the `added` texts."""
+
+
+class RunRow(msgspec.Struct, frozen=True):
+    """One run in a list."""
+
+    id: str
+    ordinal: int
+    workflow: str
+    version: str
+    status: RunStatus
+    held: str | None
+    started_at: datetime
+    closed_at: datetime | None
+    attributes: Attributes = {}
+
+
+def status_word(status: Status | None) -> RunStatus:
+    """Return the public word for a status; None is an open run."""
+    return RunStatus.RUNNING if status is None else RunStatus[status.name]
+
+
+def row(run: Run | Finished) -> RunRow:
+    """Return a run as a row of a list."""
+    started = run.facts()
+    held = run.held if isinstance(run, Run) else None
+    closed = run.closed() if run.closed_status is not None else None
+    return RunRow(
+        run.workflow_id,
+        run.ordinal,
+        started.workflow,
+        started.version,
+        status_word(run.closed_status),
+        held.reason if held else None,
+        instant(started.at_us),
+        instant(closed.at_us) if closed else None,
+    )
+
+
+def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInfo:
+    """Return everything that describes one run."""
+    history = build_history(records_of(run))
+    started = history.started
+    held = run.held if isinstance(run, Run) else None
+    unread: dict[str, int] = {}
+    for signal in history.unread():
+        unread[signal.name] = unread.get(signal.name, 0) + 1
+    closed = history.closed
+    return RunInfo(
+        id=run.workflow_id,
+        ordinal=run.ordinal,
+        workflow=started.workflow,
+        version=started.version,
+        status=status_word(run.closed_status),
+        started_at=instant(started.at_us),
+        closed_at=instant(closed.at_us) if closed else None,
+        held=held.reason if held else None,
+        held_text=held.text if held else None,
+        unread_signals=unread,
+        newest_unread_signal=_newest_unread(run, history),
+        pending=[] if closed else _pending(run, history),
+        error=_failure_text(closed.payload)
+        if closed and closed.payload and _failed(closed)
+        else None,
+        waits_for_nothing=_waits_for_nothing(run) if isinstance(run, Run) else None,
+        code=_code(run) if isinstance(run, Run) else None,
+        continued_as=run.ordinal + 1 if run.closed_status is Status.CONTINUED else None,
+        continues=None if run.continues is None else run.ordinal - 1,
+        first_of_chain=None if run.continues is None else run.first_ordinal,
+        signalled=_signalled(history),
+        journal_operations=history.position_last,
+        journal_bytes=size_bytes_in(history),
+        journal_operations_max=None if limits is None else limits.operations,
+        journal_bytes_max=None if limits is None else limits.size_bytes,
+    )
+
+
+def _newest_unread(run: Run | Finished, history: History) -> UnreadSignal | None:
+    unread = history.unread()
+    if not unread:
+        return None
+    newest = unread[-1]
+    unfit = run.signals.unfit if isinstance(run, Run) and run.signals is not None else ()
+    has_wrong_type = any(signal.number == newest.number for signal in unfit)
+    return UnreadSignal(newest.name, newest.signal_id, has_wrong_type)
+
+
+def _signalled(history: History) -> list[str]:
+    """Return the IDs that messages went to; those that were refused went nowhere.
+
+    A message is recorded as "<signal> to <ID>", so the name of the signal must not hold " to ".
+    """
+    sent = (
+        record.name.partition(" to ")[2]
+        for position, record in history.scheduled.items()
+        if isinstance(record, Scheduled)
+        and record.op == OpKind.MESSAGE
+        and position in history.immediate
+        and history.immediate[position].outcome == Outcome.VALUE
+    )
+    return list(dict.fromkeys(sent))[:TREE_RUNS_MAX]
+
+
+def _code(run: Run) -> str | None:
+    """Say where the code of a run waits, None while it is not in memory or being replayed."""
+    program = run.program
+    if program is None or program.machine.history is not None:
+        return None
+    return program.rest().source or None
+
+
+def _waits_for_nothing(run: Run) -> str | None:
+    """Say where the code of a run waits for what only that code could bring, None if it does not.
+
+    An event that no task of the run will set, a future nobody has: each outcome that could give
+    the code a turn has been handed over, and no operation is left to have another one.
+    """
+    program = run.program
+    if program is None or not run.is_open or run.inbox or program.pending:
+        return None
+    if program.ending is not None or program.machine.history is not None:
+        return None
+    where = _code(run)
+    at = f" at {where}" if where else ""
+    return (
+        f"the code waits{at} for something that only its own code could bring: it has no step, "
+        "sleep or wait for a signal under way"
+    )
+
+
+def _failed(closed: Closed) -> bool:
+    return closed.status == Status.FAILED
+
+
+def _failure_text(payload: bytes) -> str:
+    kind, message = describe_failure(payload)
+    return f"{kind}: {message}"
+
+
+def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
+    done = {c.position for c in history.deliveries} | set(history.undelivered)
+    done |= set(history.immediate)
+    found: list[PendingOperation] = []
+    program = run.program if isinstance(run, Run) else None
+    for position, record in history.scheduled.items():
+        if isinstance(record, Immediate) or position in done:
+            continue
+        if program is not None and position not in program.pending:
+            continue  # The code cancelled it.
+        failed = history.attempts.get(position)
+        due_us = failed.due_us if failed else record.due_us
+        codec = None
+        if program is not None and record.op == OpKind.WAIT:
+            codec = cast("Wait", program.pending[position]).codec
+        found.append(
+            PendingOperation(
+                position,
+                OpKind(record.op).name.lower(),
+                record.name,
+                failed.attempt + 1 if failed else 1,
+                instant(due_us) if due_us else None,
+                _failure_text(failed.failure) if failed else None,
+                codec.label if codec is not None else None,
+            )
+        )
+    return found
+
+
+def journal(run: Run | Finished, *, full_inputs: bool = True) -> list[JournalEntry]:
+    """Return the operations of a run in the order its code called them.
+
+    With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
+    `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
+    """
+    records = [record for turn in records_of(run) for record in turn]
+    completed: dict[int, Completed] = {}
+    errors: dict[int, list[str]] = {}
+    delivered: set[int] = set()
+    signals: dict[int, SignalReceived] = {}
+    for record in records:
+        match record:
+            case Completed():
+                completed[record.position] = record
+                if record.delivered:
+                    delivered.add(record.position)
+            case Delivered():
+                delivered.add(record.position)
+            case AttemptFailed():
+                errors.setdefault(record.position, []).append(_failure_text(record.failure))
+            case SignalReceived():
+                signals[record.number] = record
+            case Scheduled() | Drawn() | Described():
+                pass
+            case Started() | Closed() | Parked() | Continues():
+                pass
+    operations = {r.position: r for r in records if isinstance(r, Scheduled | Immediate)}
+    delta_texts = _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
+    return [
+        _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
+    ]
+
+
+def _delta_texts(
+    operations: dict[int, Scheduled | Immediate], rebuilt_bytes_max: int
+) -> dict[int, tuple[str, int | None]]:
+    """Return `input` and `input_base` for each position whose input is stored as a delta."""
+    texts: dict[int, tuple[str, int | None]] = {}
+    to_rebuild: list[Scheduled] = []
+    size_bytes = 0
+    for record in reversed(operations.values()):
+        if isinstance(record, Scheduled) and record.flags & SCHEDULED_INPUT_DELTA:
+            delta = delta_of(record)
+            size_bytes += delta.size_bytes
+            if size_bytes <= rebuilt_bytes_max:
+                to_rebuild.append(record)
+                continue
+            added = [piece.decode(errors="replace") for piece in delta.inserted]
+            summary = {"base": delta.base, "size_bytes": delta.size_bytes, "added": added}
+            texts[record.position] = msgspec.json.encode(summary).decode(), delta.base
+    inputs = InputCache()
+    for record in reversed(to_rebuild):
+        texts[record.position] = text_of(inputs.read(record, operations)), None
+    return texts
+
+
+def _entry(
+    record: Scheduled | Immediate,
+    completed: dict[int, Completed],
+    delivered: set[int],
+    errors: dict[int, list[str]],
+    signals: dict[int, SignalReceived],
+    delta_texts: dict[int, tuple[str, int | None]],
+) -> JournalEntry:
+    kind = operation_text(record.op, "").removesuffix("()")
+    at = instant(record.at_us)
+    if isinstance(record, Immediate):
+        value = _drawn_text(record) if isinstance(record, Drawn) else _described_text(record)
+        return JournalEntry(record.position, kind, "", "", value, "value", True, at, 0, 1)
+    done = completed.get(record.position)
+    failed = errors.get(record.position, [])
+    outcome = None if done is None else _outcome_text(done, signals)
+    if record.position in delta_texts:
+        input_text, input_base = delta_texts[record.position]
+    else:
+        input_text, input_base = text_of(record.input) if record.input else _due_text(record), None
+    return JournalEntry(
+        position=record.position,
+        kind=kind,
+        name=record.name,
+        input=input_text,
+        outcome=outcome,
+        status="scheduled" if done is None else Outcome(done.outcome).name.lower(),
+        delivered=record.position in delivered,
+        at=at,
+        took_us=None if done is None else done.at_us - record.at_us,
+        attempts=done.attempt if done is not None else len(failed) + 1,
+        errors=failed,
+        input_base=input_base,
+    )
+
+
+def _described_text(record: Described) -> str:
+    """Return what changed, as JSON."""
+    return msgspec.json.encode({n: a and a.shown for n, a in record.changes.items()}).decode()
+
+
+def _drawn_text(record: Drawn) -> str:
+    """Return what the code was given, as JSON; `sdk.activation` says how the bytes become that."""
+    data = record.value
+    match OpKind(record.op):
+        case OpKind.NOW:
+            return f'"{instant(int.from_bytes(data, "big")).isoformat()}"'
+        case OpKind.RANDOM if len(data) == 8:
+            return repr((int.from_bytes(data, "big") >> 11) * 2.0**-53)
+        case OpKind.UUID if len(data) == 16:
+            return f'"{uuid.UUID(bytes=data, version=4)}"'
+        case _:
+            return f'"{data.hex()}"'  # The seed of a run's own generator.
+
+
+def _due_text(record: Scheduled) -> str:
+    return f"until {instant(record.due_us).isoformat()}" if record.due_us else ""
+
+
+def _outcome_text(done: Completed, signals: dict[int, SignalReceived]) -> str:
+    match Outcome(done.outcome):
+        case Outcome.FAILURE:
+            return _failure_text(done.payload)
+        case Outcome.SIGNAL:
+            return text_of(signals[done.number].payload)
+        case Outcome.TIMED_OUT:
+            return "timed out"
+        case Outcome.VALUE:
+            return text_of(done.payload)
+
+
+def text_of(payload: bytes) -> str:
+    """Return a payload for people: its plain JSON, None as null, other bytes as hexadecimal."""
+    try:
+        return plain_payload(payload).decode() or "null"
+    except UnicodeDecodeError:
+        return payload.hex()
+
+
+def count_records(run: Run | Finished) -> int:
+    """Return how many records a run has."""
+    return sum(len(turn) for turn in records_of(run))
+
+
+__all__ = [
+    "AnyRecord",
+    "JournalEntry",
+    "PendingOperation",
+    "RunInfo",
+    "RunRow",
+    "RunStatus",
+    "count_records",
+    "describe",
+    "instant",
+    "journal",
+    "row",
+    "text_of",
+]

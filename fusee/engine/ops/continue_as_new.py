@@ -1,0 +1,169 @@
+"""A run that continues as a new one: its end, the next start, and the signals that it leaves.
+
+    old run    ... Closed(continued)      ┐ one atomic group
+    new run    Started, Continues         ┘
+               SignalReceived ...           what the old run had not read, in bounded groups
+               Scheduled ...                only then the code runs
+
+Unread signals may be many and large, so the atomic group holds only their number. Until the new
+run has them all, the missing ones are read from the old run, and from none before it (CN-2).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.checksum import hash128
+from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
+from fusee.engine.run_state import records_of
+from fusee.record.codec.exact import plain_payload
+from fusee.record.group import CLOSES, INHERITED, STARTS
+from fusee.record.kinds import (
+    AnyRecord,
+    Closed,
+    Completed,
+    Continues,
+    Outcome,
+    SignalReceived,
+    Status,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Container, Sequence
+
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import Finished, Run
+    from fusee.engine.run_table import RunTable
+    from fusee.record.kinds import Started
+
+_MARK_BYTES = 8
+_KNOWN_BYTES = 2 * _MARK_BYTES
+
+
+def go_on(core: Core, run: Run, started: Started, unseen: Collection[int]) -> None:
+    """End a run and begin the one that continues it: one group, no gap and no overlap (CN-1)."""
+    signals = run.signals
+    assert signals is not None, "only a loaded run ends by itself"
+    now_us = core.log.now_us()
+    numbers = sorted({*unseen, *(signal.number for signal in signals.all_unread())})
+    left = [signals.received[number] for number in numbers]
+    known = _known_after(run, set(numbers))
+    continues = Continues(now_us, run.first_ordinal, len(left), known, tuple(sorted(unseen)))
+    core.table.close(run, Status.CONTINUED)
+    fresh = core.table.add(run.workflow_id, started)
+    fresh.continues = continues
+    marks = STARTS if left else STARTS | INHERITED
+    end = Closed(Status.CONTINUED, now_us)
+    core.append_together([(run, [end], CLOSES), (fresh, [started, continues], marks)])
+    if left:
+        _take_over(core, fresh, _renumbered(left))
+    core.queue(fresh)
+
+
+def withheld_text(run: Run, name: str, site: str) -> str:
+    """Say why a wait gets no signal: code that never returns its continuation would not know."""
+    return (
+        f"{run.key} has called ctx.continue_as_new(...) at {site} and has not ended yet:"
+        f" signal '{name}', which it waits for, and all others are left to the next run"
+    )
+
+
+def inherit(core: Core, run: Run, received: Container[int]) -> bool:
+    """Record some of the signals that are still missing; return whether there were any."""
+    missing = missing_signals(core.table, run, received)
+    if missing:
+        _take_over(core, run, missing)
+    return bool(missing)
+
+
+def missing_signals(
+    table: RunTable, run: Run, received: Container[int]
+) -> Sequence[SignalReceived]:
+    """Return what the run before left unread and this one has not recorded yet, oldest first."""
+    continues = run.continues
+    if continues is None or not run.is_open:
+        return ()
+    if continues.unread == 0 or continues.unread in received:
+        return ()  # They come in order: the last one is behind all others.
+    before = table.find(run.workflow_id, run.ordinal - 1)
+    assert before is not None, "a run is kept until the next one has its signals (CN-3)"
+    left = _renumbered(unread_in(before, continues.unseen))
+    assert len(left) == continues.unread, f"{run.key} was left {len(left)} signals"
+    return [signal for signal in left if signal.number not in received]
+
+
+def unread_in(run: Run | Finished, unseen: Collection[int]) -> list[SignalReceived]:
+    """Return the signals that a run has left, `unseen` among them, oldest first, by its journal."""
+    received, consumed = signals_in(run)
+    consumed.difference_update(unseen)
+    return [signal for number, signal in sorted(received.items()) if number not in consumed]
+
+
+def signals_in(run: Run | Finished) -> tuple[dict[int, SignalReceived], set[int]]:
+    """Return the signals that a journal holds by number, and which of them were consumed."""
+    received: dict[int, SignalReceived] = {}
+    consumed: set[int] = set()
+    for records in records_of(run):
+        for record in records:
+            if isinstance(record, SignalReceived):
+                received[record.number] = record
+            elif isinstance(record, Completed) and record.outcome == Outcome.SIGNAL:
+                consumed.add(record.number)
+    return received, consumed
+
+
+def _renumbered(signals: Sequence[SignalReceived]) -> list[SignalReceived]:
+    return [replace(signal, number=number) for number, signal in enumerate(signals, start=1)]
+
+
+def _take_over(core: Core, run: Run, missing: Sequence[SignalReceived]) -> None:
+    """Record the next of the signals that the run before has left: as many as fit a batch."""
+    records: list[AnyRecord] = []
+    size_bytes = 0
+    for signal in missing:
+        size_bytes += len(signal.payload) + len(signal.name) + len(signal.signal_id)
+        if records and size_bytes > BATCH_CLOSE_BYTES:
+            break
+        records.append(signal)
+    core.append(run, records, INHERITED if len(records) == len(missing) else 0)
+
+
+# ---------------------------------------------------------------- signals that come again
+
+
+def _known_after(run: Run, unread: Container[int]) -> bytes:
+    """Return what the next run has to know of signals that were read: the newest ones (SG-3).
+
+    Those between runs need none: they are in one group with what sent them, and never come again.
+    """
+    signals = run.signals
+    assert signals is not None
+    read = [
+        _mark(signal.signal_id.encode()) + _mark(signal.payload)
+        for number, signal in signals.received.items()
+        if number not in unread and not signal.sender
+    ]
+    before = run.continues.known if run.continues is not None else b""
+    return b"".join((before, *read))[-SIGNALS_KNOWN_MAX * _KNOWN_BYTES :]
+
+
+def was_read_before(run: Run | Finished, signal_id: str, payload: bytes) -> bool | None:
+    """Say whether a run before has read a signal: None is no, else whether it was the same."""
+    continues = run.continues
+    if continues is None:
+        return None
+    known, mark = continues.known, _mark(signal_id.encode())
+    place = known.find(mark)
+    while place % _KNOWN_BYTES and place >= 0:
+        place = known.find(mark, place + 1)
+    if place < 0:
+        return None
+    # A run below format level 3 has recorded the value without its details.
+    marks = _mark(payload), _mark(plain_payload(payload))
+    return known[place + _MARK_BYTES : place + _KNOWN_BYTES] in marks
+
+
+def _mark(data: bytes) -> bytes:
+    return hash128(data)[:_MARK_BYTES]

@@ -1,0 +1,72 @@
+"""Which wait is given which signal."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import DecodeError
+from fusee.engine.core import WARNING
+from fusee.engine.ops import continue_as_new, step
+from fusee.engine.program import Arrival
+from fusee.record.kinds import Outcome
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.program import Program, Wait
+    from fusee.engine.run_state import Run
+
+UNFIT_TOLD_MAX = 10
+"""So many signals that do not fit are told of each time their run comes back into memory."""
+
+
+def signal_arrival(core: Core, run: Run, program: Program) -> Arrival | None:
+    """Pair the oldest unread signal that somebody waits for with the oldest wait that it fits."""
+    signals = run.signals
+    assert signals is not None
+    while True:
+        found = [
+            (unread[0].number, name)
+            for name, unread in signals.unread.items()
+            if unread and signals.oldest_waiter(name, program.pending) is not None
+        ]
+        if not found:
+            return None
+        _, name = min(found)
+        if program.continued_at is not None:
+            if not signals.withheld:
+                signals.withheld = True
+                text = continue_as_new.withheld_text(run, name, program.continued_at)
+                core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+            return None  # The arguments of the next run are fixed: it is that one's (CN-6).
+        fitting = _oldest_that_fits(core, run, program, name)
+        if fitting is not None:
+            break
+    waiter, value = fitting
+    signals.waiting[name].remove(waiter)
+    step.forget_arrived(core, run, waiter.position)
+    record = signals.take(name)
+    return Arrival(waiter.position, Outcome.SIGNAL, record.payload, value, number=record.number)
+
+
+def _oldest_that_fits(core: Core, run: Run, program: Program, name: str) -> tuple[Wait, Any] | None:
+    """Return who can read the oldest signal of a name, and what it reads; else set that aside.
+
+    Whoever sent it must not stop the run (SG-7).
+    """
+    signals = run.signals
+    assert signals is not None
+    signal = signals.unread[name][0]
+    refusals: dict[object, str] = {}
+    for waiter in signals.waiting[name]:
+        if program.pending.get(waiter.position) is waiter and waiter.codec not in refusals:
+            try:
+                return waiter, waiter.read_signal(signal.payload)
+            except DecodeError as error:
+                refusals[waiter.codec] = str(error)
+    signals.set_aside(name, set(refusals))
+    if len(signals.told) < UNFIT_TOLD_MAX and signal.number not in signals.told:
+        signals.told.add(signal.number)
+        why = next(iter(refusals.values()))
+        text = f"{run.key} leaves signal {signal.number} unread, for it does not fit: {why}"
+        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+    return None

@@ -1,0 +1,330 @@
+"""The fold of committed batches into rows of the run store. Pure: the rows so far are given.
+
+    batches ── add ──> groups by run ── finish(rows so far) ──> changes, one a run
+
+A run has one change however many of its groups the batches hold: one that begins and ends between
+two transactions costs one row. Only groups with marks are decoded; of the others the fold reads the
+ID and appends the bytes. Nothing in a row depends on where one transaction ends and the next begins
+(RS-4): it counts the turns of the journal and has a running checksum of them, and does not know in
+which pieces they are stored.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from functools import reduce
+from hashlib import blake2b
+from itertools import chain, islice
+from operator import attrgetter, itemgetter
+from typing import TYPE_CHECKING, TypeVar
+from zlib import crc32
+
+import msgspec
+
+from fusee.base.checksum import NO_HASH
+from fusee.base.errors import RunStoreDamaged
+from fusee.base.limits import KIB
+from fusee.engine.projection.attributes import described
+from fusee.log.batch import joined_sections
+from fusee.record.attributes import attributes_text
+from fusee.record.group import (
+    CLOSES,
+    DELETES,
+    DESCRIBES,
+    INHERITED,
+    PARKS,
+    STARTS,
+    decode_records,
+    decode_sections,
+)
+from fusee.record.kinds import Closed, Continues, Parked, Started
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+    from fusee.log.batch import Batch
+    from fusee.record.group import Group
+
+DIGEST_BYTES = 32
+DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
+
+RunKey = tuple[str, int]
+"""Workflow ID and ordinal."""
+_Start = tuple[int, int, RunKey, int, Started, bool]
+"""A run that begins: op, time, key, shard, first record, and whether it continues another."""
+
+
+class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The row of a run, but for its journal. The names are those of the columns.
+
+    `closed_us` and `status` are 0 while the run is open, `due_us` is 0 but for a parked run with a
+    timer. `request` is the tag of the request that began the run. `inherits` is 1 while the run
+    lacks something that the run which it continues has left it.
+    """
+
+    number: int
+    id: str
+    ordinal: int
+    shard: int
+    workflow: str
+    version: str
+    request: int
+    started_us: int
+    retention_s: int
+    status: int = 0
+    closed_us: int = 0
+    due_us: int = 0
+    awake: int = 1
+    inherits: int = 0
+    turns: int = 0
+    journal_bytes: int = 0
+    journal_crc: int = 0
+    search: str = ""
+    """Its search attributes; the table `attributes` is an index of them."""
+
+
+class Change(msgspec.Struct, frozen=True, gc=False):
+    """What batches did to one run: its row as it is now, and the turns that its journal got."""
+
+    row: RunRow
+    digest: int
+    start: int
+    """Where in the journal these turns begin; 0 for a run that is new."""
+    journal: bytes
+    is_described: bool = False
+    """Whether the search attributes of a run have changed that had a row before."""
+
+
+class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Where a store is. Changes with every transaction, together with the rows (RS-3).
+
+    `last_number` is how many runs have begun, `content` the sum of the digests of all rows.
+    """
+
+    group_id: bytes
+    epoch: int = 0
+    applied_op: int = 0
+    applied_hash: bytes = NO_HASH
+    ts_us: int = 0
+    last_number: int = 0
+    last_started_us: int = 0
+    open_count: int = 0
+    content: bytes = bytes(DIGEST_BYTES)
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_marks_of = attrgetter("marks")
+_records_of = attrgetter("records")
+
+
+def digest_of(row: msgspec.Struct) -> int:
+    """Return what a row adds to the content of its store. Rows of two tables never look alike."""
+    named = _encode((type(row).__name__, row))
+    return int.from_bytes(blake2b(named, digest_size=DIGEST_BYTES).digest())
+
+
+def checksum_of(digest: int) -> int:
+    """Return the 64 bits that are stored with a row and checked when it is read (RS-7), signed."""
+    return (digest >> (8 * DIGEST_BYTES - 64)) - (1 << 63)
+
+
+def request_tag(request_id: bytes) -> int:
+    """Return what a row keeps of a request ID: enough to find the few runs it may have begun."""
+    return int.from_bytes(request_id[:4])
+
+
+T = TypeVar("T")
+PACED_ROWS = 32
+GROUPS_AT_ONCE = 200
+"""So many rows, and so many groups, are some 300 µs of work."""
+DECODED_BYTES = 16 * KIB
+"""Small batches are decoded together, up to about as much work."""
+
+
+def no_pause() -> None:
+    """Give way to nobody."""
+
+
+def paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
+    """Iterate over items, with a pause now and then.
+
+    A store is written beside a busy loop, and Python lets a thread that only computes go on for
+    5 ms while the loop, back from its disk, waits for the GIL.
+    """
+    return chain.from_iterable(_pieces(iter(items), pause))
+
+
+def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
+    while piece := list(islice(items, PACED_ROWS)):
+        yield piece
+        if len(piece) == PACED_ROWS:
+            pause()
+
+
+class Fold:
+    """Gathers what the batches of one transaction did."""
+
+    __slots__ = ("_groups", "_new", "_pause", "deleted", "state")
+
+    def __init__(self, state: StoreState, pause: Callable[[], None] = no_pause) -> None:
+        self.state = state
+        self._pause = pause
+        self._groups: defaultdict[RunKey, list[Group]] = defaultdict(list)
+        self._new: dict[RunKey, RunRow] = {}
+        """The rows of runs that begin here, before their first turn."""
+        self.deleted: list[tuple[RunRow, int]] = []
+        """After `finish`: runs that are to be deleted, with digests that `state` still counts."""
+
+    def add(self, batches: Iterable[Batch]) -> None:
+        """Take in the next committed batches. Raises `RunStoreDamaged` if they are others."""
+        piece: list[Batch] = []
+        size_bytes = 0
+        for batch in batches:
+            piece.append(batch)
+            size_bytes += len(batch.data)
+            if size_bytes >= DECODED_BYTES:
+                self._add_piece(piece)
+                self._pause()
+                piece, size_bytes = [], 0
+        if piece:
+            self._add_piece(piece)
+
+    def _add_piece(self, batches: Sequence[Batch]) -> None:
+        """Sort the groups of some batches, which are decoded together, by run."""
+        op, previous = self.state.applied_op, self.state.applied_hash
+        shards, joined = joined_sections(batches)
+        sections = iter(decode_sections(sum(map(len, shards)), joined))
+        groups, group_count = self._groups, 0
+        began: list[_Start] = []
+        for batch, shards_of_batch in zip(batches, shards, strict=True):
+            if batch.op != op + 1 or batch.prev != previous:
+                raise RunStoreDamaged(f"batch {batch.op} does not follow batch {op}")
+            op, previous = batch.op, batch.hash
+            for shard, section in zip(shards_of_batch, sections, strict=False):
+                group_count += len(section)
+                if group_count > GROUPS_AT_ONCE:
+                    group_count = 0
+                    self._pause()
+                for group in section:
+                    key = group.workflow_id, group.ordinal
+                    groups[key].append(group)
+                    if group.marks & STARTS:
+                        started, continues = _beginning(group)
+                        began.append((op, started.at_us, key, shard, started, continues))
+        self._number(began)
+        last = batches[-1]
+        self.state = msgspec.structs.replace(
+            self.state, epoch=last.epoch, applied_op=op, applied_hash=previous, ts_us=last.ts_us
+        )
+
+    def _number(self, began: list[_Start]) -> None:
+        """Make the rows of runs that have begun."""
+        # By batch and across its sections, so that numbers say in which order runs began.
+        began.sort(key=itemgetter(0, 1, 2))
+        number, last_us = self.state.last_number, self.state.last_started_us
+        for _, at_us, key, shard, started, continues in began:
+            number += 1
+            # A start that waited for the disk may tell of an earlier moment (FR-1).
+            last_us = max(last_us, at_us)
+            self._new[key] = RunRow(
+                number,
+                *key,
+                shard,
+                started.workflow,
+                started.version,
+                request_tag(started.request_id),
+                last_us,
+                started.retention_s,
+                inherits=int(continues),
+                search=attributes_text(started.attributes) if started.attributes else "",
+            )
+        self.state = msgspec.structs.replace(
+            self.state, last_number=number, last_started_us=last_us
+        )
+
+    def needs(self) -> list[RunKey]:
+        """Return the runs whose rows `finish` wants to see: those that began before."""
+        return [key for key in self._groups if key not in self._new]
+
+    def finish(self, rows: Mapping[RunKey, tuple[RunRow, int]]) -> list[Change]:
+        """Return one change a run that stays, and bring `state` and `deleted` up to date.
+
+        `rows` come with their digests.
+        """
+        changes: list[Change] = []
+        content = int.from_bytes(self.state.content)
+        open_count = self.state.open_count
+        for key, groups in paced(self._groups.items(), self._pause):
+            turns = groups
+            if is_deleted := bool(groups[-1].marks & DELETES):
+                turns = [group for group in groups if not group.marks & DELETES]
+            if key in self._new:
+                row = self._new[key]
+                open_count += 1
+            elif key in rows:
+                row, digest_before = rows[key]
+                if not turns:
+                    self._delete(row, digest_before)
+                    continue
+                content -= digest_before
+            elif turns:
+                raise RunStoreDamaged(f"records of run {key[0]}/{key[1]}, which is not there")
+            else:
+                continue  # A mark or another deletion came first.
+            change = _grow(row, turns)
+            content += change.digest
+            open_count -= change.row.status != 0
+            if is_deleted:
+                self._delete(change.row, change.digest)
+            else:
+                changes.append(change)
+        self.state = msgspec.structs.replace(
+            self.state,
+            open_count=open_count,
+            content=(content % DIGEST_SPACE).to_bytes(DIGEST_BYTES),
+        )
+        return changes
+
+    def _delete(self, row: RunRow, digest: int) -> None:
+        if not row.status:
+            raise RunStoreDamaged(f"run {row.id}/{row.ordinal} is deleted, and has not ended")
+        self.deleted.append((row, digest))
+
+
+def _beginning(group: Group) -> tuple[Started, bool]:
+    """Return how a run begins, and whether it continues another."""
+    record, *rest = decode_records(group.records)
+    if not isinstance(record, Started):
+        raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
+    return record, Continues in map(type, rest)
+
+
+def _grow(row: RunRow, groups: list[Group]) -> Change:
+    """Add groups to the journal of an open run; the last of them says what the run does now."""
+    if row.status:
+        raise RunStoreDamaged(f"records of run {row.id}/{row.ordinal}, which has ended")
+    journal = b"".join(map(_records_of, groups))
+    marks, all_marks = groups[-1].marks, reduce(int.__or__, map(_marks_of, groups))
+    status = closed_us = due_us = 0
+    if marks & (CLOSES | PARKS):
+        match decode_records(groups[-1].records)[-1]:
+            case Closed() as closed:
+                status, closed_us = closed.status, closed.at_us
+            case Parked() as parked:
+                due_us = parked.due_us
+            case record:
+                raise RunStoreDamaged(f"run {row.id}/{row.ordinal} parks or ends with {record!r}")
+    grown = msgspec.structs.replace(
+        row,
+        status=status,
+        closed_us=closed_us,
+        due_us=due_us,
+        awake=int(not marks & (CLOSES | PARKS)),
+        inherits=0 if all_marks & INHERITED else row.inherits,
+        turns=row.turns + len(groups),
+        journal_bytes=row.journal_bytes + len(journal),
+        journal_crc=crc32(journal, row.journal_crc),
+        search=described(row.search, groups) if all_marks & DESCRIBES else row.search,
+    )
+    is_described = row.turns > 0 and grown.search != row.search
+    return Change(grown, digest_of(grown), row.journal_bytes, journal, is_described)

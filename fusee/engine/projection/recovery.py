@@ -1,0 +1,109 @@
+"""The run table from a log: a fold of committed batches, in order, behind those of a store.
+
+Looks at ids and marks only; what a run's records hold is read when the run is needed.
+"""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.checksum import NO_HASH
+from fusee.base.errors import DirectoryRefused
+from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.log.batch import DATA, joined_sections
+from fusee.record.group import CLOSES, DELETES, PARKS, STARTS, decode_records, decode_sections
+from fusee.record.kinds import Closed, Status
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.engine.residency.timer_index import Dues
+    from fusee.engine.run_index import RunIndex
+    from fusee.log.batch import Batch
+    from fusee.record.group import Group
+
+
+class Recovery:
+    """Builds the table batch by batch."""
+
+    __slots__ = ("dues", "op", "table")
+
+    def __init__(
+        self, shard_count: int, dues: Dues | None = None, index: RunIndex | None = None
+    ) -> None:
+        self.table = RunTable(shard_count, index)
+        self.op = self.table.index.applied_op
+        self.dues = dues
+        if dues is not None:
+            self.table.on_recalled = dues.expect
+            self.table.on_released = dues.forget
+        """Kept where somebody may have to lead at once; a process that opens alone reads them
+        with the rest of each run."""
+
+    def apply(self, batch: Batch) -> None:
+        """Apply the next committed batch. A batch that does not fit stops the open (E-4).
+
+        Raises `DirectoryRefused` for one of a later release, and has not applied it then (K-4).
+        """
+        assert batch.op > self.op, "batches come in order"
+        index = self.table.index
+        if self.op == index.applied_op and index.applied_hash not in (NO_HASH, batch.prev):
+            raise DamagedTable(f"batch {batch.op} does not follow what the run store holds")
+        before, self.op = self.op, batch.op
+        if batch.kind != DATA:
+            return  # The protocol's own.
+        (shards,), joined = joined_sections((batch,))
+        try:
+            self.apply_groups(chain.from_iterable(decode_sections(len(shards), joined)))
+        except msgspec.ValidationError as error:
+            self.op = before  # Else the run store would get it.
+            raise DirectoryRefused(
+                f"batch {batch.op} holds what only a later release can read ({error}): open the"
+                " directory with that one"
+            ) from error
+
+    def apply_groups(self, groups: Iterable[Group]) -> None:
+        """Apply groups of records, in order."""
+        open_run, dues = self.table.open_run, self.dues
+        for group in groups:
+            # Nearly all groups neither begin nor end their run: the cost of opening is here.
+            if group.marks:
+                self._marked(group)
+            else:
+                run = open_run(group.workflow_id, group.ordinal)
+                records = bytes(group.records)
+                run.groups.append(records)
+                if dues is not None:
+                    dues.note(run, records)
+
+    def _marked(self, group: Group) -> None:
+        if group.marks & DELETES:
+            self.table.delete(group.workflow_id, group.ordinal, self.op)
+            return
+        records = bytes(group.records)
+        if group.marks & STARTS:
+            run = self.table.add(group.workflow_id, None)
+            if run.ordinal != group.ordinal:
+                raise DamagedTable(f"run {run.key} starts as ordinal {group.ordinal}")
+        else:
+            run = self.table.open_run(group.workflow_id, group.ordinal)
+        run.groups.append(records)
+        if group.marks & CLOSES:
+            closed = decode_records(records)[-1]
+            assert isinstance(closed, Closed), "a closing group ends with its end"
+            self.table.close(run, Status(closed.status))
+            self.table.compact(run, self.op)
+            if self.dues is not None:
+                self.dues.forget(run)
+            return
+        if group.marks & PARKS:
+            run.parked_turns, run.parked_op = len(run.groups), self.op
+        if self.dues is not None:
+            self.dues.note(run, records)
+
+    def finish(self) -> RunTable:
+        """Return the table once the log has been read to its end."""
+        return self.table

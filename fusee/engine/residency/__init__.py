@@ -1,0 +1,1 @@
+"""Decide which runs are in memory: park idle runs, and load them again when they are needed."""

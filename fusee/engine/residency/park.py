@@ -1,0 +1,282 @@
+"""Runs that only wait leave memory, and come back when something happens to them.
+
+    code in memory ──nothing happened between two looks──> parked ──the store has it──> gone
+          ^                                                                               │
+          └───────── a signal, a question, or the first of its timers is due ─────────────┘
+
+That a run is parked is recorded (RS-8), so no later process replays it before it has to.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from fusee.engine.residency.takeover import is_coming
+from fusee.engine.run_index import Due
+from fusee.engine.run_state import Run
+from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.record.group import PARKS
+from fusee.record.kinds import OpKind, Parked
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+
+WINDOW_US = 60_000_000
+"""Parked runs that are due within this time are among the engine's own timers."""
+WINDOW_RUNS_MAX = 10_000
+"""So many are read at a time: a storm of them costs no more memory than this."""
+COMING_MAX = 500
+"""So many of those that are due are replayed at a time, and the others wait where they are."""
+SHORT_TURNS_MAX = 100
+REST_US_PER_TURN = 50_000
+"""PK-9, for each turn beyond those: some 4,000 times what its replay takes."""
+_NOT_COMMITTED = 1 << 62
+
+
+class Parking:
+    """Looks at the runs in memory, pass after pass, and ahead at those that are parked."""
+
+    __slots__ = (
+        "_armed",
+        "_coming",
+        "_core",
+        "_leaving",
+        "_left",
+        "_look_is_due",
+        "_look_key",
+        "_read_to",
+        "due",
+        "wants_pass",
+        "window_runs_max",
+    )
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._left: deque[Run] = deque()
+        """Runs that this pass has still to look at."""
+        self._leaving: deque[tuple[int, Run]] = deque()
+        """Parked runs, and the batch that the store must have applied before they may go."""
+        self._read_to: Due | None = None
+        """Stored runs that are due up to here are among the engine's timers."""
+        self.window_runs_max = WINDOW_RUNS_MAX
+        self._armed = 0
+        """How many stored runs are among them, at most."""
+        self._look_key: TimerKey | None = None
+        self._look_is_due = False
+        """Whether to look ahead as soon as those that are due are on their way."""
+        self.due: deque[TimerKey] = deque()
+        """Parked runs whose time has come, in the order in which it has. Always the same deque."""
+        self._coming: deque[tuple[TimerKey, Run]] = deque()
+        """Those of them that are being replayed, in the same order."""
+        self.wants_pass = False
+        """Whether another pass may find something to do, though nothing happens until then."""
+
+    # ------------------------------------------------------------ coming back
+
+    def begin(self) -> None:
+        """This process leads: it wakes what is parked."""
+        for run in self._core.table.open_runs():
+            if run.is_parked:
+                self._arm(run)
+        self.look_ahead()
+        self._core.wake()  # Some may be due.
+
+    def end(self) -> None:
+        """Another one leads, and wakes what is parked."""
+        self._read_to = self._look_key = None
+        self._look_is_due = False
+        self.due.clear()
+        self._leaving.clear()
+        self._coming.clear()
+        self._core.timers.clear()
+
+    def is_due(self, key: TimerKey) -> None:
+        """The time of a parked run has come: it comes back when there is room (PK-6)."""
+        self.due.append(key)
+
+    def go_on(self) -> None:
+        """Let the next ones come back, in place of those that are."""
+        core, due = self._core, self.due
+        if core.draining or not due:
+            return
+        if core.waking is None:
+            self._coming = deque(entry for entry in self._coming if is_coming(entry[1]))
+        else:
+            # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
+            self.first_coming()
+        coming = self._coming
+        while due and len(coming) < COMING_MAX:
+            key = due.popleft()
+            run = core.table.waiting_for(key)
+            if run is not None:
+                del run.timers[PARKED_POSITION]
+                core.queue(run)  # Its own replay finds the timer overdue.
+                coming.append((key, run))
+        if self._look_is_due and not due:
+            self.look_ahead()
+
+    def first_coming(self) -> TimerKey | None:
+        """Return the timer of the earliest parked run that is due and is not back yet."""
+        coming = self._coming
+        while coming and not is_coming(coming[0][1]):
+            coming.popleft()
+        if coming:
+            return coming[0][0]
+        return self.due[0] if self.due else None
+
+    def look_ahead(self) -> None:
+        """Read from the store which parked runs are due soon, and say when to do so again."""
+        core, index = self._core, self._core.table.index
+        self._look_is_due = bool(self.due)
+        if core.draining or self._look_is_due:
+            return
+        self._look_key = None
+        until_us = core.log.now_us() + WINDOW_US
+        found = index.due(self._read_to, until_us, self.window_runs_max)
+        self._armed += len(found)
+        for due in found:
+            if due.ordinal <= core.table.last_gone(due.workflow_id):
+                continue  # It has ended, which the store is still to learn.
+            key = TimerKey(*due, PARKED_POSITION)
+            run = core.table.remembered(due.workflow_id)
+            # What memory knows of a run is newer.
+            if run is None or (isinstance(run, Run) and run.timers.get(PARKED_POSITION) == key):
+                core.timers.add(key)
+        if len(found) == self.window_runs_max:
+            self._read_to = found[-1]
+            self._look_at(found[-1].due_us)
+        else:
+            self._read_to = Due(until_us, core.table.shard_count, "", 0)
+            for due in index.due(self._read_to, _NOT_COMMITTED, 1):
+                self._look_at(due.due_us - WINDOW_US // 2)
+
+    def _look_at(self, look_us: int) -> None:
+        """Look ahead at this time, or earlier."""
+        timers, before = self._core.timers, self._look_key
+        if before is not None:
+            if before.due_us <= look_us:
+                return
+            timers.cancel(before)
+        self._look_key = TimerKey(look_us, 0, "", 0, LOOK_POSITION)
+        timers.add(self._look_key)
+
+    def _arm(self, run: Run) -> None:
+        due_us = run.parked().due_us
+        if due_us:
+            self._core.arm_timer(run, PARKED_POSITION, due_us)
+
+    # ------------------------------------------------------------ leaving memory
+
+    def begin_pass(self) -> None:
+        """Look at all runs in memory once more, unless that is still going on."""
+        if not self._left:
+            self._left.extend(self._core.table.open_runs())
+            self.wants_pass = False
+
+    def look(self, runs_max: int) -> bool:
+        """Look at some runs; return whether this pass has more."""
+        now_us = self._core.log.now_us()
+        for _ in range(min(runs_max, len(self._left))):
+            run = self._left.popleft()
+            if run.program is None:
+                self.release(run)
+            elif run.rested_turns != len(run.groups):
+                run.rested_turns = len(run.groups)  # Something has happened since the last pass.
+                self.wants_pass = True
+            elif not self._core.draining and only_waits(run, now_us):
+                rest_us = REST_US_PER_TURN * (len(run.groups) - SHORT_TURNS_MAX)
+                if rest_us > 0 and now_us < run.program.machine.now_us + rest_us:
+                    self.wants_pass = True
+                else:
+                    self.park(run)
+        return bool(self._left)
+
+    def park(self, run: Run) -> None:
+        """Take the code of a run out of memory, and say so in its journal."""
+        core, program = self._core, run.program
+        if program is not None and program.woken:
+            core.hold_woken(run, program)
+            return
+        assert not run.inbox, "what has arrived would be lost (RS-8)"
+        assert not run.in_flight, "nobody would run its function again after a crash (RS-8)"
+        self.wants_pass = True
+        due_us = min((key.due_us for key in run.timers.values()), default=0)
+        core.unload(run)
+        if run.is_parked:
+            self._arm(run)  # It was only asked something.
+            return
+        run.parked_op = _NOT_COMMITTED
+        ticket = core.append(run, [Parked(core.log.now_us(), due_us)], PARKS)
+        run.parked_turns = len(run.groups)
+        core.gate.when(ticket, self._is_committed, (run, run.parked_turns))
+        self._arm(run)
+        core.wake()
+
+    def _is_committed(self, parked: tuple[Run, int]) -> None:
+        run, turns = parked
+        if run.parked_turns == turns:  # Else it was parked again meanwhile.
+            run.parked_op = self._core.log.committed_op
+            self._leaving.append((run.parked_op, run))
+
+    def release_stored(self) -> None:
+        """Let go of the runs of which the store has now applied that they are parked."""
+        leaving, applied_op = self._leaving, self._core.table.index.applied_op
+        while leaving and leaving[0][0] <= applied_op:
+            self.release(leaving.popleft()[1])
+
+    def release(self, run: Run) -> bool:
+        """Let go of a parked run if the store has it and nobody is interested in it; say if so."""
+        core = self._core
+        if not run.is_parked or not run.is_open:
+            return False
+        if core.table.remembered(run.workflow_id) is not run:
+            return True  # It has left already.
+        if run.held is not None:
+            return False  # Memory alone knows that, and operators have to see it (PK-5).
+        if run.parked_op > core.table.index.applied_op:
+            self.wants_pass = True
+            return False
+        if run.program is not None or run.queued or run.queries:
+            return False
+        key = run.timers.get(PARKED_POSITION)
+        if key is not None and self._read_to is not None and key[:4] > self._read_to:
+            core.timers.cancel(key)
+            self._look_at(key.due_us - WINDOW_US // 2)  # The store names it then.
+        core.table.release(run)
+        if key is not None:
+            self._armed += 1
+            if self._armed > 2 * self.window_runs_max:
+                self._narrow()
+        return True
+
+    def _narrow(self) -> None:
+        """Leave the first of the stored runs among the timers: more are due soon than expected."""
+        timers, table = self._core.timers, self._core.table
+        stored = sorted(
+            key
+            for key in timers.live
+            if key.position == PARKED_POSITION and table.remembered(key.workflow_id) is None
+        )
+        for key in stored[self.window_runs_max :]:
+            timers.cancel(key)
+        del stored[self.window_runs_max :]
+        self._armed = len(stored)
+        if self._armed == self.window_runs_max:
+            self._read_to = Due(*stored[-1][:4])
+            self._look_at(stored[-1].due_us)
+
+
+def only_waits(run: Run, now_us: int) -> bool:
+    """Whether nothing but a time to come or a message from outside can make the code go on."""
+    program = run.program
+    assert program is not None
+    if run.queued or run.inbox or run.in_flight or run.queries or program.ending is not None:
+        return False
+    if program.machine.history is not None or not program.pending:
+        return False
+    if any(key.due_us <= now_us for key in run.timers.values()):
+        return False  # It has its turn when those before it have had theirs.
+    return all(
+        op.kind is OpKind.WAIT or position in run.timers for position, op in program.pending.items()
+    )

@@ -1,0 +1,146 @@
+"""Bringing the open runs of a new primary back by replay: a few at a time, due ones first.
+
+A call wakes the run it concerns at once, whatever its place here; so new work waits for a
+handful of replays at most, never for all of them (rule LD-4).
+
+Timers that were overdue when the lead began fire in (due, shard, run, position) order, though
+one replay is long and another short: a timer is withheld while an earlier one may still turn
+up in a run that is not back yet, parked runs included. Later timers are not: they are new work
+(rule LD-5).
+
+A standalone engine replays all its runs that are not parked as it finds them, without reading their
+due times first. It therefore withholds every overdue timer until those runs are back.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from heapq import heapify, heappop, heappush
+from typing import TYPE_CHECKING
+
+from fusee.engine.run_state import Run
+from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.residency.timer_index import Dues
+
+REPLAYS_MAX = 8
+_BEFORE_ALL = TimerKey(0, 0, "", 0, LOOK_POSITION)
+
+
+class Waking:
+    """The open runs that are not back yet."""
+
+    __slots__ = ("_core", "_led_at_us", "_queued", "_replaying", "_timed", "_untimed", "_withheld")
+
+    def __init__(self, core: Core, dues: Dues | None) -> None:
+        """Begin to wake the open runs. `dues` is None for a standalone engine."""
+        self._core = core
+        self._led_at_us = core.log.now_us()
+        self._timed: list[TimerKey] = []
+        """The first timer of each run that has one, a heap."""
+        self._untimed: deque[Run] = deque()
+        self._replaying: dict[Run, TimerKey | None] = {}
+        self._withheld: list[TimerKey] = []
+        self._queued: deque[Run] = deque()
+        """Runs that were queued for replay with unknown due times."""
+        for run in core.table.open_runs():
+            if run.is_parked:
+                continue  # It has a timer of its own that brings it back.
+            if dues is None:
+                self.queue(run)
+            elif (first := dues.first(run)) is None:
+                self._untimed.append(run)
+            else:
+                self._timed.append(first)
+        heapify(self._timed)
+
+    def queue(self, run: Run) -> None:
+        """Replay a run whose due times are unknown. Overdue timers wait until it is back."""
+        if run.program is None and run.held is None:
+            self._core.queue(run)
+        self._queued.append(run)
+
+    def go_on(self) -> None:
+        """After turns and timers: replace the runs that are back by the next ones."""
+        core, replaying = self._core, self._replaying
+        if core.draining:
+            return
+        for run in [run for run in replaying if not is_coming(run)]:
+            del replaying[run]
+        while len(replaying) < REPLAYS_MAX and (self._timed or self._untimed):
+            self._wake_next()
+        self._let_fire()
+        if not replaying and self._first() is None and not self._has_overdue():
+            assert not self._withheld, "nothing is left that could come before"
+            core.waking = None
+
+    def _has_overdue(self) -> bool:
+        """Whether an overdue timer is still armed, or an overdue parked run is not back yet."""
+        parked = self._core.parking.first_coming()
+        armed_us = self._core.timers.next_due_us()
+        return (parked is not None and parked.due_us <= self._led_at_us) or (
+            armed_us is not None and armed_us <= self._led_at_us
+        )
+
+    def _wake_next(self) -> None:
+        """Wake a run that is due, then one that waits for no time, then the next one due."""
+        timed, first = self._timed, None
+        if timed and (not self._untimed or timed[0].due_us <= self._core.log.recent_us):
+            first = heappop(timed)
+            run = self._core.table.find(first.workflow_id, first.ordinal)
+        else:
+            run = self._untimed.popleft()
+        if not isinstance(run, Run) or not run.is_open or run.is_parked:
+            return  # One that has parked since has a timer of its own, and may have left memory.
+        if run.program is None and run.held is None:
+            self._core.queue(run)
+        if is_coming(run):
+            self._replaying[run] = first
+
+    def withholds(self, key: TimerKey) -> bool:
+        """Whether a timer that is due has to wait for an earlier one; it is kept here then."""
+        if key.due_us > self._led_at_us:
+            return False
+        if self._may_fire(key, self._first()):
+            return False
+        heappush(self._withheld, key)
+        return True
+
+    def _may_fire(self, key: TimerKey, first: TimerKey | None) -> bool:
+        """Whether no earlier timer can turn up any more. `first` is the result of `_first`."""
+        if first is not None and key > first:
+            return False
+        if key.position in (PARKED_POSITION, LOOK_POSITION):
+            return True  # These only begin replays, which may overlap.
+        parked = self._core.parking.first_coming()
+        return parked is None or key <= parked
+
+    def _first(self) -> TimerKey | None:
+        """Return the earliest timer that may turn up in an unparked run that is not back yet."""
+        queued = self._queued
+        while queued and not is_coming(queued[0]):
+            queued.popleft()
+        if queued or not self._core.returning.is_over:
+            return _BEFORE_ALL
+        keys = [key for key in self._replaying.values() if key is not None]
+        keys.extend(self._timed[:1])
+        return min(keys, default=None)
+
+    def _let_fire(self) -> None:
+        """Arm again what was withheld and has nothing before it any more."""
+        core, withheld, first = self._core, self._withheld, self._first()
+        while withheld and self._may_fire(withheld[0], first):
+            key = heappop(withheld)
+            # Of parked runs it is asked when there is room for them (PK-6).
+            if key.position in (PARKED_POSITION, LOOK_POSITION) or core.table.waiting_for(key):
+                core.timers.add(key)
+
+
+def is_coming(run: Run) -> bool:
+    """Whether a run is on its way back: its replay goes on by itself."""
+    program = run.program
+    if program is None:
+        return run.queued and run.is_open
+    return program.machine.history is not None

@@ -1,0 +1,377 @@
+"""The runs this process knows: those in memory, and behind them those of the run store.
+
+One running run per workflow ID, always. Ordinals rise by one per ID for ever, so that
+leftovers of run n never touch run n+1 (rule ID-1 of docs/internals/runtime.md).
+
+In memory are the runs whose code runs, and those whose last groups the store has not applied
+yet (RS-2). Whoever asks for another one gets it from the store.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from fusee.base.checksum import shard_of
+from fusee.base.ids import Ordinal, ShardId
+from fusee.engine.run_index import NothingStored
+from fusee.engine.run_state import Finished, Run
+from fusee.engine.timers import PARKED_POSITION, TimerKey
+from fusee.record.group import encode_journal, split_journal
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from fusee.engine.run_index import RunIndex, StoredRun
+    from fusee.engine.timers import TimerKey
+    from fusee.record.kinds import Started
+
+PAGE_RUNS = 200
+"""How many stored runs are read at a time by whoever goes through all of them."""
+
+
+class DamagedTable(Exception):
+    """The log holds groups that contradict each other: a bug of an earlier build."""
+
+
+class RunTable:
+    """Runs by workflow ID; the latest of each, and the finished ones before it."""
+
+    __slots__ = (
+        "_absent",
+        "_gone",
+        "_gone_ops",
+        "_latest",
+        "_leaving",
+        "_older",
+        "_requests",
+        "awaited",
+        "index",
+        "on_recalled",
+        "on_released",
+        "open_count",
+        "shard_count",
+    )
+
+    def __init__(self, shard_count: int, index: RunIndex | None = None) -> None:
+        self.shard_count = shard_count
+        self.index: RunIndex = index or NothingStored()
+        self.open_count = self.index.open_count
+        self.on_recalled: Callable[[Run], None] = _nobody_follows
+        """Is told of open runs that come back from the store."""
+        self.on_released: Callable[[Run], None] = _nobody_follows
+        """And of those that leave memory for it."""
+        self.awaited: dict[tuple[str, int], list[Callable[[Run], None]]] = {}
+        """Who is to be told of the end of an open run, whether that is in memory or not."""
+        self._latest: dict[str, Run | Finished] = {}
+        self._older: dict[tuple[str, int], Run | Finished] = {}
+        self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
+        """By ID and request, the older runs that it began or that continue those, oldest first.
+        All of them, since any may be deleted."""
+        self._leaving: deque[tuple[int, Finished]] = deque()
+        """Finished runs, and the batch that the store must have applied before they may go."""
+        self._absent = "", 0
+        """The ID that was looked for last and had no newest run, since it was never used or that is
+        gone, and its last ordinal: a start asks more than once."""
+        self._gone: dict[str, set[int]] = {}
+        """By ID, the runs that were deleted and that the store may still have."""
+        self._gone_ops: deque[tuple[int, str, int]] = deque()
+        """The batches that the store must have applied before these may be forgotten."""
+
+    def begin_anew(self, index: RunIndex) -> None:
+        """Forget all runs: the store of another replica has taken the place of the own one."""
+        self.index = index
+        self.open_count = index.open_count
+        for known in (self._latest, self._older, self._requests, self._gone):
+            known.clear()
+        self._leaving.clear()
+        self._gone_ops.clear()
+        self._absent = "", 0
+
+    # ------------------------------------------------------------ finding
+
+    def latest(self, workflow_id: str) -> Run | Finished | None:
+        """Return the newest run of an ID, None when the ID was never used or that run is gone."""
+        found = self._latest.get(workflow_id)
+        if found is not None or workflow_id == self._absent[0]:
+            return found
+        # Most IDs that memory does not know are new, and then this question is the only one.
+        last = self.index.last_ordinal(workflow_id)
+        stored = self.index.find(workflow_id) if last else None
+        gone = self.last_gone(workflow_id) if self._gone else 0
+        if stored is None or stored.ordinal <= gone:
+            self._absent = workflow_id, max(gone, last)
+            return None
+        return self._recall(stored)
+
+    def last_ordinal(self, workflow_id: str) -> int:
+        """Return the ordinal of the newest run that an ID ever had, deleted ones included; or 0."""
+        latest = self.latest(workflow_id)
+        return self._absent[1] if latest is None else latest.ordinal
+
+    def remembered(self, workflow_id: str) -> Run | Finished | None:
+        """Return the newest run of an ID if it is in memory."""
+        return self._latest.get(workflow_id)
+
+    def find(self, workflow_id: str, ordinal: int | None = None) -> Run | Finished | None:
+        """Return one run of an ID, the newest when no ordinal is given."""
+        if ordinal is None:
+            return self.latest(workflow_id)
+        latest = self._latest.get(workflow_id)
+        if latest is not None and latest.ordinal == ordinal:
+            return latest
+        older = self._older.get((workflow_id, ordinal))
+        if older is not None:
+            return older
+        if self.is_gone(workflow_id, ordinal):
+            return None
+        stored = self.index.find(workflow_id, ordinal)
+        return None if stored is None else self._recall(stored)
+
+    def is_gone(self, workflow_id: str, ordinal: int) -> bool:
+        """Whether a run was deleted that the store may still have."""
+        return ordinal in self._gone.get(workflow_id, ())
+
+    def last_gone(self, workflow_id: str) -> int:
+        """Return the newest of an ID's runs that are so, 0 if none."""
+        return max(self._gone.get(workflow_id, ()), default=0)
+
+    def follow(self, workflow_id: str, ordinal: int | None) -> Run | Finished | None:
+        """Return the run that a handle leads to: of those that continue one, the newest (CN-4)."""
+        found = self.find(workflow_id, ordinal)
+        if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
+            return found
+        newest = self.newest_of_chain(workflow_id, ordinal)
+        return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+
+    def newest_of_chain(self, workflow_id: str, ordinal: int) -> Run | Finished | None:
+        """Return the newest that is kept of a run and those that continue it."""
+        # By halving, from the newest one on: a later run never begins its chain earlier.
+        low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
+        middle = high
+        while low <= high:
+            found = self._newest_of(workflow_id, low, middle)
+            if found is not None and found.first_ordinal > ordinal:
+                high = found.first_ordinal - 1
+            else:
+                low, newest = middle + 1, found or newest
+            middle = (low + high) // 2
+        return newest
+
+    def _newest_of(self, workflow_id: str, first: int, last: int) -> Run | Finished | None:
+        """Return the newest run between two ordinals that is kept."""
+        while last >= first:
+            found = self.find(workflow_id, last)
+            if found is not None:
+                return found
+            last = self._kept_before(workflow_id, last)
+        return None
+
+    def _kept_before(self, workflow_id: str, ordinal: int) -> int:
+        """Return where to look on below a run that is gone: a million may have gone with it."""
+        older = [one for of, one in self._older if of == workflow_id and one < ordinal]
+        return max([self.index.kept_ordinal(workflow_id, ordinal - 1), *older])
+
+    def waiting_for(self, key: TimerKey) -> Run | None:
+        """Return the run of a timer, unless it has another one there by now, or none."""
+        run = self.find(key.workflow_id, key.ordinal)
+        return run if isinstance(run, Run) and run.timers.get(key.position) == key else None
+
+    def open_run(self, workflow_id: str, ordinal: int) -> Run:
+        """Return the open run that a recovered group belongs to. Raises `DamagedTable`."""
+        run = self._latest.get(workflow_id) or self.latest(workflow_id)
+        if type(run) is not Run or run.ordinal != ordinal or run.closed_status is not None:
+            raise DamagedTable(f"records of {workflow_id}/{ordinal}, which is not open")
+        return run
+
+    def of_request(self, workflow_id: str, request_id: bytes) -> Run | Finished | None:
+        """Return the run of an ID that a request began, however many runs came after it."""
+        latest = self.latest(workflow_id)
+        if latest is None:
+            if not self.last_ordinal(workflow_id):
+                return None
+        elif latest.facts().request_id == request_id:
+            return latest
+        chain = self._requests.get((workflow_id, request_id))
+        if chain is None:
+            gone = self._gone.get(workflow_id, ())
+            known = self.index.ordinal_of(workflow_id, request_id, gone)
+            return None if known is None else self.find(workflow_id, known)
+        return self._older[workflow_id, next(reversed(chain))]
+
+    def _recall(self, stored: StoredRun) -> Run | Finished:
+        """Return a stored run. An open one is in memory from now on: it may change."""
+        ordinal = Ordinal(stored.ordinal)
+        if stored.closed_status is not None:
+            return Finished(
+                stored.workflow_id, ordinal, stored.workflow, stored.closed_status, stored.journal
+            )
+        shard = ShardId(shard_of(stored.workflow_id, self.shard_count))
+        run = Run(stored.workflow_id, ordinal, shard, None)
+        run.groups.extend(split_journal(stored.journal))
+        run.read_parked()
+        if run.is_parked and (due_us := run.parked().due_us):
+            key = TimerKey(due_us, shard, run.workflow_id, ordinal, PARKED_POSITION)
+            run.timers[PARKED_POSITION] = key
+        self._latest[stored.workflow_id] = run
+        self.on_recalled(run)
+        return run
+
+    # ------------------------------------------------------------ going through them
+
+    def in_memory(self) -> Iterator[Run | Finished]:
+        """Iterate over the runs in memory, in order of first use of their ID."""
+        yield from self._latest.values()
+        yield from self._older.values()
+
+    def open_runs(self) -> list[Run]:
+        """Return the open runs that are in memory, in order of first use of their ID."""
+        return [r for r in self._latest.values() if isinstance(r, Run) and r.is_open]
+
+    def all(self) -> Iterator[Run | Finished]:
+        """Iterate over every run there is: stored ones as copies, then those in memory."""
+        in_memory = list(self.in_memory())
+        known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
+        number = 0
+        while page := self.index.page(number, PAGE_RUNS):
+            number = page[-1][0]
+            for _, stored in page:
+                key = stored.workflow_id, stored.ordinal
+                if key not in known and not self.is_gone(*key):
+                    yield _copy(stored, self.shard_count)
+        yield from in_memory
+
+    # ------------------------------------------------------------ changes
+
+    def add(self, workflow_id: str, started: Started | None) -> Run:
+        """Begin the next run of an ID; the one before it must have closed."""
+        before = None if workflow_id == self._absent[0] else self.latest(workflow_id)
+        if before is None:
+            ordinal = self._absent[1] + 1
+        else:
+            assert not (isinstance(before, Run) and before.is_open), "two open runs of one ID"
+            ordinal = before.ordinal + 1
+            if self._latest.get(workflow_id) is before:
+                self._older[workflow_id, before.ordinal] = before
+                chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
+                chain[before.ordinal] = None
+        shard = ShardId(shard_of(workflow_id, self.shard_count))
+        run = self._latest[workflow_id] = Run(workflow_id, Ordinal(ordinal), shard, started)
+        self._absent = "", 0
+        self.open_count += 1
+        return run
+
+    def close(self, run: Run, status: Status) -> None:
+        """Note that a run has ended; it stays a `Run` until its end is committed."""
+        assert run.closed_status is None
+        run.closed_status = status
+        self.open_count -= 1
+
+    def take_back_end(self, run: Run) -> None:
+        """The end of a run was not decided: it is open again."""
+        assert run.closed_status is not None
+        run.closed_status = None
+        self.open_count += 1
+
+    def take_back_start(self, run: Run) -> None:
+        """The start of a run was not decided: its ordinal and its request are free again."""
+        workflow_id = run.workflow_id
+        assert run.is_open
+        assert self._latest.get(workflow_id) is run, "the newest goes first"
+        self.open_count -= 1
+        before = self._older.pop((workflow_id, run.ordinal - 1), None)
+        if before is None:
+            del self._latest[workflow_id]  # There is none, or the store has it.
+            return
+        self._latest[workflow_id] = before
+        self._forget_request(before)
+
+    def compact(self, run: Run, op: int) -> Finished:
+        """Replace a closed run by its compact row: no coroutine, loop or context survives.
+
+        `op` is a batch at or behind which its end was committed: once the store has applied that,
+        the row leaves memory.
+        """
+        assert run.closed_status is not None, "only a closed run is compacted"
+        finished = Finished(
+            run.workflow_id,
+            run.ordinal,
+            run.facts().workflow,
+            run.closed_status,
+            encode_journal(run.groups),
+        )
+        if self._latest.get(run.workflow_id) is run:
+            self._latest[run.workflow_id] = finished
+        else:
+            self._older[run.workflow_id, run.ordinal] = finished
+        self._leaving.append((op, finished))
+        return finished
+
+    def delete(self, workflow_id: str, ordinal: int, op: int) -> None:
+        """Forget a closed run, whose deletion is committed with this batch or an earlier one.
+
+        The store has it for a while longer, and is not believed about it (RS-15).
+        """
+        run = self._latest.get(workflow_id)
+        if run is None or run.ordinal != ordinal:
+            run = self._older.get((workflow_id, ordinal))
+        if run is not None:
+            if run.closed_status is None:
+                raise DamagedTable(f"run {workflow_id}/{ordinal} is deleted, and has not ended")
+            self._let_go(run)
+        self._gone.setdefault(workflow_id, set()).add(ordinal)
+        self._gone_ops.append((op, workflow_id, ordinal))
+
+    def stop_waiting(self, key: tuple[str, int], waiter: Callable[[Run], None]) -> None:
+        """Take a waiter out of `awaited`, if it is still there."""
+        waiters = self.awaited.get(key, [])
+        if waiter in waiters:
+            waiters.remove(waiter)
+            if not waiters:
+                del self.awaited[key]
+
+    # ------------------------------------------------------------ leaving memory
+
+    def release_finished(self) -> None:
+        """Let go of the finished runs that the store has applied, and of those deleted (RS-2)."""
+        leaving, gone_ops, applied_op = self._leaving, self._gone_ops, self.index.applied_op
+        while leaving and leaving[0][0] <= applied_op:
+            self._let_go(leaving.popleft()[1])
+        while gone_ops and gone_ops[0][0] <= applied_op:
+            _, workflow_id, ordinal = gone_ops.popleft()
+            gone = self._gone.get(workflow_id, set())
+            gone.discard(ordinal)  # It may have been deleted twice.
+            if not gone:
+                self._gone.pop(workflow_id, None)
+
+    def _let_go(self, run: Run | Finished) -> None:
+        if self._latest.get(run.workflow_id) is run:
+            del self._latest[run.workflow_id]
+        elif self._older.pop((run.workflow_id, run.ordinal), None) is not None:
+            self._forget_request(run)
+
+    def release(self, run: Run) -> None:
+        """Let go of a parked run that the store has as it is (RS-2)."""
+        assert run.is_parked, "an open run that is awake stays in memory"
+        assert run.parked_op <= self.index.applied_op, "the store has its last group"
+        assert self._latest.get(run.workflow_id) is run
+        del self._latest[run.workflow_id]
+        self.on_released(run)
+
+    def _forget_request(self, run: Run | Finished) -> None:
+        """A run is no longer among the older ones in memory."""
+        request = run.workflow_id, run.facts().request_id
+        chain = self._requests[request]
+        del chain[run.ordinal]
+        if not chain:
+            del self._requests[request]
+
+
+def _nobody_follows(run: Run) -> None:
+    """Due times are kept by who may have to lead at once."""
+
+
+def _copy(stored: StoredRun, shard_count: int) -> Run | Finished:
+    """Return a stored run that no table knows: to be looked at."""
+    return RunTable(shard_count)._recall(stored)

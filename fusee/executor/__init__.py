@@ -1,0 +1,1 @@
+"""Run step functions in tasks, threads or worker processes."""

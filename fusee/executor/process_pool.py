@@ -1,0 +1,307 @@
+"""A bounded pool of worker processes for steps with `process=True` (ST-11, ST-12).
+
+A worker is a new interpreter, never a fork: it inherits no thread, lock, socket or file of the
+engine. Workers start when they are first needed and are then reused. Each call is driven by a
+thread that blocks on the worker's pipes, so the pool needs nothing from the event loop but timers.
+`fusee.executor.worker` is the program that the workers run.
+"""
+
+from __future__ import annotations
+
+import os
+import pickle
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from contextvars import Context
+from functools import partial
+from threading import Lock
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from fusee.base.errors import DecodeError, EncodeError, StepCancelled
+from fusee.executor import worker as step_worker
+from fusee.executor.attempt import MayNotAct
+from fusee.executor.worker import MAIN_ALIAS, NUMBER_BYTES, Call, Load, Reply
+from fusee.io.host import fork
+from fusee.io.host.thread_pool import StepThreads
+from fusee.io.host.wakeup import wake_loop
+from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.recorded import repr_of
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.executor.attempt import Attempt
+    from fusee.io.host.thread_pool import OnResult
+
+KILL_AFTER_S = 2.0
+"""How long a function that timed out or was cancelled has to return before its worker is killed."""
+REAP_S = 1.0
+"""How long to wait for a killed worker to disappear."""
+_PROGRAM = (
+    "import sys; fds = map(int, sys.argv[1:4]); sys.path[:] = sys.argv[4:];"
+    " from fusee.executor.worker import serve; serve(*fds)"
+)
+
+
+class Worker:
+    """One worker process. `request` blocks; any thread may call `ask_to_stop` and `kill`."""
+
+    def __init__(self) -> None:
+        """Start the process. Raises OSError if the system refuses."""
+        self.calls = 0
+        self._process, requests_fd, replies_fd, self._stops_fd = _spawn()
+        self._requests: BinaryIO = os.fdopen(requests_fd, "wb")
+        self._replies: BinaryIO = os.fdopen(replies_fd, "rb")
+        self._lock = Lock()
+        """Keeps `close` from releasing the process ID and a pipe while another thread uses them."""
+        self._is_closed = False
+        self.is_alive = True
+        """False once the process was killed or found dead: it must not get another request."""
+
+    def request(self, message: Load | Call) -> Reply:
+        """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
+        try:
+            step_worker.send(self._requests, message)
+            reply: Reply = pickle.load(self._replies)
+        except (OSError, EOFError, ValueError, pickle.UnpicklingError):
+            self.close()
+            raise ChildProcessError(f"the worker process {self._how_it_ended()}") from None
+        return reply
+
+    def _how_it_ended(self) -> str:
+        code = self._process.returncode
+        if code is None or code >= 0:
+            return f"exited with code {code} before the step ended"
+        hint = "; the system may be out of memory" if -code == signal.SIGKILL else ""
+        return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"
+
+    def ask_to_stop(self) -> None:
+        """Let the current call see `current_step().cancelled`."""
+        with self._lock, suppress(OSError):
+            if not self._is_closed:
+                os.write(self._stops_fd, self.calls.to_bytes(NUMBER_BYTES))
+
+    def kill(self) -> None:
+        """Kill the process and those that it has started. A request under way then fails."""
+        self.is_alive = False
+        with self._lock, suppress(ProcessLookupError, PermissionError):
+            if not self._is_closed:
+                os.killpg(self._process.pid, signal.SIGKILL)
+
+    def close(self) -> None:
+        """Kill the process, wait for it and close the pipes. Idempotent."""
+        self.kill()
+        with self._lock:
+            if self._is_closed:
+                return
+            self._is_closed = True
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(REAP_S)
+        for fd in (self._requests.fileno(), self._replies.fileno(), self._stops_fd):
+            fork.forget(fd)
+        os.close(self._stops_fd)
+        self._replies.close()
+        with suppress(OSError):  # A request may be left in its buffer.
+            self._requests.close()
+
+
+def _spawn() -> tuple[subprocess.Popen[bytes], int, int, int]:
+    """Start a worker; return it with this side's ends of the request, reply and stop pipes."""
+    ours: list[int] = []
+    theirs: list[int] = []
+    try:
+        for we_write in (True, False, True):
+            read_fd, write_fd = os.pipe()
+            ours.append(write_fd if we_write else read_fd)
+            theirs.append(read_fd if we_write else write_fd)
+        # In a session of its own, Ctrl-C at the terminal reaches only the engine.
+        process = subprocess.Popen(
+            [sys.executable, "-c", _PROGRAM, *map(str, theirs), *map(str, sys.path)],
+            stdin=subprocess.DEVNULL,
+            pass_fds=theirs,
+            start_new_session=True,
+        )
+    except BaseException:
+        for fd in ours:
+            os.close(fd)
+        raise
+    finally:
+        for fd in theirs:
+            os.close(fd)
+    for fd in ours:
+        fork.keep_from_children(fd)
+    requests_fd, replies_fd, stops_fd = ours
+    os.set_blocking(stops_fd, False)
+    return process, requests_fd, replies_fd, stops_fd
+
+
+class _Job:
+    """One attempt in the pool."""
+
+    def __init__(
+        self, attempt: Attempt, on_start: Callable[[], None] | None, on_done: OnResult
+    ) -> None:
+        self.attempt = attempt
+        self.on_start = on_start
+        self.on_done = on_done
+        self.worker: Worker | None = None
+        self.is_called = False
+        self.kill_timer: asyncio.TimerHandle | None = None
+        self.was_killed = False
+
+
+class StepProcesses:
+    """Runs attempts in worker processes. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        workers_max: int | None,
+        may_call: Callable[[Attempt], bool],
+    ) -> None:
+        """`workers_max` of None is one worker for each CPU that this process may use.
+
+        `may_call` is asked in a thread, immediately before a function is called (E-2).
+        """
+        # Classes of the main module come back from a worker under this name.
+        sys.modules.setdefault(MAIN_ALIAS, sys.modules["__main__"])
+        self._loop = loop
+        self._workers_max = workers_max or _usable_cpus()
+        self._may_call = may_call
+        self._threads = StepThreads(self._workers_max, wake_loop(loop))
+        self._jobs: dict[Attempt, _Job] = {}
+        self._idle: list[Worker] = []
+        self._generation = fork.generation
+        self._is_closed = False
+
+    @property
+    def has_room(self) -> bool:
+        """Whether another attempt may be submitted."""
+        return len(self._jobs) < self._workers_max
+
+    def submit(
+        self, attempt: Attempt, on_done: OnResult, on_start: Callable[[], None] | None
+    ) -> None:
+        """Run an attempt. `on_start` is called once a worker has loaded the function."""
+        assert self.has_room, "the caller bounds it"
+        job = self._jobs[attempt] = _Job(attempt, on_start, on_done)
+        job.worker = self._idle.pop() if self._idle else None
+        self._threads.submit(partial(self._load, job), Context(), partial(self._loaded, job))
+
+    def stop(self, attempt: Attempt, *, kills: bool) -> None:
+        """Pass a request to stop on to a worker. With `kills`, kill it if it does not comply."""
+        job = self._jobs.get(attempt)
+        if job is None:
+            return
+        if job.is_called and job.worker is not None:
+            job.worker.ask_to_stop()
+        if kills and job.kill_timer is None:
+            job.kill_timer = self._loop.call_later(KILL_AFTER_S, self._kill, job)
+
+    def close(self) -> None:
+        """Kill all workers. No callback is called afterwards. Idempotent."""
+        if self._is_closed or fork.generation != self._generation:
+            return  # The workers of a forked child's parent are not its own.
+        self._is_closed = True
+        self._threads.close()
+        workers = list(self._idle)
+        for job in self._jobs.values():
+            if job.kill_timer is not None:
+                job.kill_timer.cancel()
+            if job.worker is not None:
+                workers.append(job.worker)
+        for worker in workers:
+            worker.kill()  # All of them first, so that they end side by side.
+        for worker in workers:
+            worker.close()
+        self._idle.clear()
+        self._jobs.clear()
+
+    def _kill(self, job: _Job) -> None:
+        job.was_killed = True
+        if job.worker is not None:
+            job.worker.kill()
+
+    def _loaded(self, job: _Job, reply: Reply | None, error: BaseException | None) -> None:
+        if reply is None or reply.failure or job.attempt.is_stop_requested:
+            self._ended(job, reply, error)
+            return
+        assert job.worker is not None, "a worker has replied"
+        job.worker.calls += 1
+        job.is_called = True
+        if job.on_start is not None:
+            job.on_start()
+        self._threads.submit(partial(self._call, job), Context(), partial(self._ended, job))
+
+    def _ended(self, job: _Job, reply: Reply | None, error: BaseException | None) -> None:
+        attempt, worker = job.attempt, job.worker
+        del self._jobs[attempt]
+        if job.kill_timer is not None:
+            job.kill_timer.cancel()
+        if worker is not None and worker.is_alive:
+            self._idle.append(worker)
+        elif worker is not None:
+            worker.close()
+        value = None
+        # A worker that is gone cannot say what its function saw.
+        attempt.saw_stop = attempt.is_stop_requested
+        if attempt.is_stop_requested and (not job.is_called or (job.was_killed and reply is None)):
+            error = StepCancelled(
+                f"step '{attempt.op.name}' was cancelled before it ran to its end"
+            )
+        elif reply is not None:
+            attempt.saw_stop = reply.saw_stop
+            value, error = _read(reply)
+        job.on_done(value, error)
+
+    # ------------------------------------------------------------ in the threads
+
+    def _load(self, job: _Job) -> Reply:
+        load = job.attempt.call(partial(_load_request, job.attempt.op.spec.fn))
+        if job.worker is not None:
+            with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
+                return job.worker.request(load)
+        worker = job.worker = Worker()
+        if self._is_closed or job.was_killed:
+            worker.close()
+        return worker.request(load)
+
+    def _call(self, job: _Job) -> Reply:
+        attempt, worker = job.attempt, job.worker
+        assert worker is not None, "it has loaded the function"
+        if not self._may_call(attempt):
+            raise MayNotAct
+        return worker.request(Call(worker.calls, attempt.key, attempt.attempt, attempt.deadline))
+
+
+def _usable_cpus() -> int:
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
+
+
+def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Load:
+    try:
+        call = pickle.dumps(partial(function, *args, **kwargs))
+    except Exception as error:
+        raise EncodeError(
+            f"a step with process=True cannot be sent to a worker process: {repr_of(error)}; define"
+            " the function and the classes of its arguments at the top level of a module"
+        ) from error
+    main = sys.modules["__main__"]
+    spec = getattr(main, "__spec__", None)
+    main_module = None if spec is None or spec.name == "__main__" else spec.name
+    return Load(call, sys.argv, main_module, getattr(main, "__file__", None))
+
+
+def _read(reply: Reply) -> tuple[Any, BaseException | None]:
+    """Return what the function returned, or what it raised."""
+    if reply.failure:
+        return None, decode_failure(reply.failure)
+    try:
+        return pickle.loads(reply.value), None
+    except Exception as error:
+        return None, DecodeError(f"the step ran, but its result cannot be read: {repr_of(error)}")

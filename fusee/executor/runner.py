@@ -1,0 +1,525 @@
+"""Runs step functions: async ones as tasks of the application's loop, sync ones in threads.
+
+Immediately before each call, in the same frame, it is checked that this node may still act.
+An attempt is known by its token (the `Attempt` itself), so a late result of a timed-out
+attempt is dropped. What the host cancels (Ctrl-C, shutdown) is not an outcome: the step
+runs again after a restart (rule DR-3).
+
+At most `async_steps` async functions, `sync_threads` threads and `step_processes` worker processes
+run at a time. Further attempts wait here, each kind first come first served. They also wait while
+the node may not act, and sync ones while the node's thread is late (ST-10). What waits has not
+begun: a cancellation takes it back, and closing begins none of it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import (
+    EncodeError,
+    PayloadTooLarge,
+    StepCancelled,
+    StepTimeout,
+)
+from fusee.base.exceptions import add_note
+from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.limits import PAYLOAD_BYTES_WARN
+from fusee.base.logging import logger
+from fusee.engine.commit_log import CommitLog, Pressure
+from fusee.engine.ops.step import step_done, step_failed, step_lost
+from fusee.engine.program import Arrival
+from fusee.executor.attempt import Attempt, MayNotAct
+from fusee.executor.eager_task import Shell, enter, leave
+from fusee.executor.lag_admission import LagAdmission
+from fusee.executor.retry import comes_of_the_end, failed_attempt, failure
+from fusee.record.codec.payload import large_payload
+from fusee.record.kinds import AttemptFailed, Outcome
+from fusee.sdk.current import CURRENT
+
+if TYPE_CHECKING:
+    from contextvars import Context as VarContext
+
+    from fusee.engine.core import Core
+    from fusee.engine.meter import Meter
+    from fusee.engine.program import PendingOp
+    from fusee.engine.run_state import Run
+    from fusee.executor.lag_admission import MeasureLag
+    from fusee.executor.process_pool import StepProcesses
+    from fusee.io.host.environment import Surroundings, Threads
+
+LOGGER = logger("fusee")
+_STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
+
+
+class StepRunner:
+    """Implements `engine.program.Steps` on the application's event loop."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        threads: Threads,
+        surroundings: Surroundings,
+        *,
+        async_steps: int,
+        sync_steps: int,
+        process_steps: int | None,
+        on_interrupt: Callable[[BaseException], None],
+        on_bug: Callable[[BaseException], None],
+    ) -> None:
+        self._loop = loop
+        self._threads = threads
+        self._async_max = async_steps
+        self._sync_max = sync_steps
+        self._on_interrupt = on_interrupt
+        self._on_bug = on_bug
+        self._core: Core
+        self._log: CommitLog
+        self._random = surroundings.random
+        self._function_of = surroundings.function_of
+        self._monotonic_ns = surroundings.clock.monotonic_ns
+        self._waiting_async: deque[Attempt] = deque()
+        self._waiting_sync: deque[Attempt] = deque()
+        self._waiting_process: deque[Attempt] = deque()
+        self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
+        self._in_threads: set[Attempt] = set()
+        self._admission: LagAdmission | None = None
+        self._processes: StepProcesses | None = None
+        """Made for the first step that needs it."""
+        self._processes_max = process_steps
+        self._clock = surroundings.clock
+        self._attempts: dict[Attempt, None] = {}  # In the order in which they began.
+        self.in_flight = self._attempts.keys()
+        """A live view of the attempts whose function has started and not ended."""
+        self._async_running = 0
+        self._idle: asyncio.Future[None] | None = None
+        self._shell = Shell(loop)
+        self.closing = False
+        self.meter: Meter | None = None
+        """Times a sample of the functions; None unless the engine has a health endpoint."""
+        self.prepare_context: Callable[[Attempt], object] = CURRENT.set
+        """Sets the context variables of an attempt; called in its context, before its function."""
+
+    def bind(self, core: Core) -> None:
+        """Say whose steps these are."""
+        self._core = core
+        self._log = core.log
+
+    def admit_by_lag(self, measure: MeasureLag) -> None:
+        """From now on start sync steps only while the node's thread is on time (ST-10)."""
+        self._admission = LagAdmission(measure, self._loop, self._clock, self.start_waiting)
+
+    @property
+    def running(self) -> list[Attempt]:
+        """Attempts whose function has started and not ended."""
+        return list(self._attempts)
+
+    # ------------------------------------------------------------ Steps
+
+    def start(self, run: Run, op: PendingOp, attempt: int, first_started_us: int) -> None:
+        """Start one attempt as soon as there is room."""
+        step: Any = op  # A `StepOp`; `cast` would cost a call.
+        token = Attempt(run, step, attempt, first_started_us)
+        run.in_flight[op.position] = token
+        if token.op.spec.is_async:
+            if (
+                self._waiting_async
+                or self._async_running >= self._async_max
+                or self._log.pressure is _STOP_STEPS
+            ):
+                self._waiting_async.append(token)
+            else:
+                self._begin_async(token)
+        else:
+            waiting = self._queue_of(token)
+            if waiting or not self._admit(token):
+                waiting.append(token)
+            else:
+                self._begin(token)
+
+    def cancel(self, token: object) -> None:
+        """Ask the function of an attempt to stop; its outcome still comes."""
+        assert isinstance(token, Attempt), token
+        token.cancel_requested = True
+        self._request_stop(token, kills=True)
+        waiting = self._queue_of(token)
+        if token not in self._attempts and token in waiting:
+            waiting.remove(token)
+            self._fail(token, StepCancelled(f"step '{token.op.name}' was cancelled before it ran"))
+
+    def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
+        """Ask a function to stop. With `kills`, a worker process that does not is killed."""
+        attempt.request_stop()
+        if self._processes is not None:
+            self._processes.stop(attempt, kills=kills)
+
+    @property
+    def has_waiting(self) -> bool:
+        """Whether something waits for room or for the right to act."""
+        return any(self._queues)
+
+    def start_waiting(self) -> None:
+        """Start what waits for room or for the right to act."""
+        for waiting in self._queues:
+            while waiting and self._may_act() and self._admit(waiting[0]):
+                self._begin(waiting.popleft())
+
+    def stop(self) -> None:
+        """Cut off every function, and start none any more."""
+        self.closing = True
+        self._shell.discard()
+        self.cut_off()
+
+    def cut_off(self) -> None:
+        """Ask every function to stop. Only one that ends without having noticed still counts."""
+        for waiting in self._queues:
+            waiting.clear()
+        for attempt in list(self._attempts):
+            self._request_stop(attempt, kills=False)
+
+    def close(self) -> None:
+        """Kill the worker processes, after `stop`. Idempotent."""
+        if self._processes is not None:
+            self._processes.close()
+
+    async def idle(self, timeout_s: float) -> bool:
+        """Wait until no function runs, at most `timeout_s`; return whether none does."""
+        if not self._attempts:
+            return True
+        if self._idle is None:
+            self._idle = self._loop.create_future()
+        done, _ = await asyncio.wait((self._idle,), timeout=max(0.0, timeout_s))
+        return bool(done)
+
+    def _left(self, attempt: Attempt) -> None:
+        """The function of an attempt has ended."""
+        self._attempts.pop(attempt, None)
+        if attempt.timer is not None:
+            attempt.timer.cancel()
+        if self._waiting_async or self._waiting_sync or self._waiting_process:
+            self._loop.call_soon(self.start_waiting)
+        if self._idle is not None and not self._attempts:
+            self._idle.set_result(None)
+            self._idle = None
+
+    # ------------------------------------------------------------ starting
+
+    def _queue_of(self, attempt: Attempt) -> deque[Attempt]:
+        """Return where an attempt waits. That also tells how its function is run."""
+        spec = attempt.op.spec
+        if spec.is_async:
+            return self._waiting_async
+        if spec.in_process and self._processes_max != 0:
+            return self._waiting_process
+        return self._waiting_sync
+
+    def _admit(self, attempt: Attempt) -> bool:
+        """Return whether an attempt may begin now; if so, the caller must begin it."""
+        if self._log.pressure is _STOP_STEPS or self._core.draining:
+            return False
+        queue = self._queue_of(attempt)
+        if queue is self._waiting_async:
+            return self._async_running < self._async_max
+        if queue is self._waiting_process:
+            return self._processes is None or self._processes.has_room
+        if self._threads.unfinished >= self._sync_max:
+            return False
+        if self._admission is None:
+            return True
+        # A thread whose outcome is not wanted may hang for ever; it must not hold up all others.
+        is_alone = all(other.is_lost for other in self._in_threads)
+        return self._admission.admit(attempt.op.spec.name, is_alone=is_alone)
+
+    def _may_act(self) -> bool:
+        return self._monotonic_ns() < self._log.may_act_until_ns
+
+    def _begin(self, attempt: Attempt) -> None:
+        queue = self._queue_of(attempt)
+        if queue is self._waiting_async:
+            self._begin_async(attempt)
+            return
+        if not attempt.first_us:
+            attempt.first_us = self._log.recent_us
+        self._attempts[attempt] = None
+        if self.meter is not None and self.meter.step_samples_left:
+            attempt.timed_since_ns = self.meter.begin_step_sample()
+        on_start = functools.partial(self._begin_timeout, attempt) if attempt.op.timeout_s else None
+        if queue is self._waiting_sync:
+            self._begin_thread(attempt, on_start)
+        else:
+            self._begin_process(attempt, on_start)
+
+    def _begin_async(self, attempt: Attempt) -> None:
+        """Run an async function up to its first wait; often that is its end."""
+        op = attempt.op
+        if not attempt.first_us:
+            attempt.first_us = self._log.recent_us
+        # A copy: what an attempt sets must not reach the next one, nor tie the operation to it.
+        loop, shell, variables = self._loop, self._shell, op.variables.copy()
+        variables.run(self.prepare_context, attempt)
+        if op.timeout_s is not None:
+            self._begin_timeout(attempt)
+        if self.meter is not None and self.meter.step_samples_left:
+            attempt.timed_since_ns = self.meter.begin_step_sample()
+        enter(loop, shell.task)
+        try:
+            # Asked in this frame: nothing may come between the proof and the call.
+            if self._monotonic_ns() >= self._log.may_act_until_ns:
+                raise MayNotAct
+            coroutine = attempt.call(self._function_of(op.spec))
+            awaited = variables.run(coroutine.send, None)
+        except StopIteration as done:
+            leave(loop, shell.task)
+            if shell.task.cancelling():
+                self._shell = Shell(loop)
+            if attempt.timer is not None:
+                attempt.timer.cancel()
+            self._returned(attempt, done.value)
+        except BaseException as error:
+            leave(loop, shell.task)
+            if shell.task.cancelling():
+                self._shell = Shell(loop)
+            if attempt.timer is not None:
+                attempt.timer.cancel()
+            self._raised(attempt, error)
+        else:
+            leave(loop, shell.task)
+            self._waits(attempt, coroutine, awaited, variables)
+
+    def _waits(self, attempt: Attempt, coroutine: Any, awaited: Any, variables: VarContext) -> None:
+        """The function waits for something: from here on it is a task."""
+        shell, self._shell = self._shell, Shell(self._loop)
+        self._async_running += 1
+        self._attempts[attempt] = None
+        attempt.task = shell.task
+        shell.carry(coroutine, awaited, variables, functools.partial(self._async_done, attempt))
+
+    def _async_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+        self._end_async(attempt)
+        if attempt.saw_stop and self._drop_partial(attempt, error):
+            return
+        if error is None:
+            self._returned(attempt, value)
+        else:
+            self._raised(attempt, error)
+
+    def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
+        self._in_threads.add(attempt)
+        variables = attempt.op.variables.copy()
+        variables.run(self.prepare_context, attempt)
+        self._threads.submit(
+            functools.partial(self._call, attempt),
+            variables,
+            functools.partial(self._thread_done, attempt),
+            on_start,
+        )
+
+    def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
+        if self._processes is None:
+            # Loaded here: most applications never need subprocess and pickle.
+            from fusee.executor.process_pool import StepProcesses
+
+            self._processes = StepProcesses(self._loop, self._processes_max, self._may_call)
+        # The worker gets no context variables, but this call also starts the attempt's span.
+        attempt.op.variables.copy().run(self.prepare_context, attempt)
+        self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
+
+    def _may_call(self, attempt: Attempt) -> bool:
+        """Whether a sync function may be called now; asked in its thread."""
+        return not (self.closing or attempt.is_lost) and self._may_act()
+
+    def _call(self, attempt: Attempt) -> Any:
+        """Call a sync function; in its thread."""
+        if not self._may_call(attempt):
+            raise MayNotAct
+        return attempt.call(self._function_of(attempt.op.spec))
+
+    def _wait_to_act(self, attempt: Attempt) -> None:
+        """The right to act ended before the call: the attempt is the first to wait (E-2)."""
+        if attempt.is_lost:
+            return
+        if attempt.attempt == 1:
+            attempt.first_us = 0  # It has not started; its time begins when it does.
+        self._queue_of(attempt).appendleft(attempt)
+
+    def _begin_timeout(self, attempt: Attempt) -> None:
+        timeout_s = attempt.op.timeout_s
+        assert timeout_s is not None
+        attempt.deadline = self._loop.time() + timeout_s
+        attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
+
+    def _end_async(self, attempt: Attempt) -> None:
+        self._async_running -= 1
+        self._left(attempt)
+
+    def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+        self._in_threads.discard(attempt)
+        if self._admission is not None:
+            self._admission.ended(attempt.op.spec.name, others_wait=bool(self._waiting_sync))
+        if error is None and inspect.isawaitable(value):
+            if attempt.is_lost or self.closing:
+                # It timed out, or closing cut it off: the rest of it does not begin.
+                close: Any = getattr(value, "close", None)
+                if close is not None:
+                    close()
+                self._left(attempt)
+                return
+            self._async_running += 1
+            attempt.task = asyncio.Task(
+                self._await(attempt, value), loop=self._loop, context=attempt.op.variables.copy()
+            )
+            return
+        self._sync_done(attempt, value, error)
+
+    def _sync_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+        self._left(attempt)
+        if attempt.saw_stop and self._drop_partial(attempt, error):
+            return
+        if error is None:
+            self._returned(attempt, value)
+        else:
+            self._raised(attempt, error)
+
+    async def _await(self, attempt: Attempt, awaitable: Any) -> None:
+        """A sync function returned an awaitable: its result is the awaited one."""
+        self.prepare_context(attempt)
+        try:
+            value = await awaitable
+        except BaseException as error:
+            self._async_done(attempt, None, error)
+        else:
+            self._async_done(attempt, value, None)
+
+    # ------------------------------------------------------------ ending
+
+    def _drop_partial(self, attempt: Attempt, error: BaseException | None) -> bool:
+        """A function has ended after it saw a request to stop. Return whether that is no outcome.
+
+        It is one only if the run's own code asked. After a deposition, a handover or a close the
+        function runs again, so that a partial value never becomes the result (DR-3, LD-6).
+        """
+        attempt.forward = None
+        if attempt.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
+            return False
+        step_lost(attempt.run, attempt, attempt.op.position)
+        return True
+
+    def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
+        assert self.meter is not None
+        attempt.timed_since_ns = None  # A function that has timed out may still return.
+        self.meter.end_step_sample(attempt.run, began_ns)
+
+    def _returned(self, attempt: Attempt, value: Any) -> None:
+        if attempt.timed_since_ns is not None:
+            self._end_sample(attempt, attempt.timed_since_ns)
+        op = attempt.op
+        assert op.codec is not None, "a step knows how its result is written"
+        level = op.owner.format_level
+        try:
+            if level < NEWEST_LEVEL:
+                payload, value = call_at_level(level, op.codec.roundtrip, value)
+            else:
+                payload, value = op.codec.roundtrip(value)
+        except (EncodeError, PayloadTooLarge, MemoryError) as error:
+            add_note(
+                error,
+                f"step '{op.name}' ran and its effects happened; only its result could not be "
+                "recorded, so it is not run again",
+            )
+            self._finish(attempt, error)
+            return
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            LOGGER.warning("%s", large_payload(f"the result of step '{op.name}'", len(payload)))
+        self._done(attempt, Arrival(op.position, _VALUE, payload, value, attempt.attempt))
+
+    def _done(self, attempt: Attempt, arrival: Arrival) -> None:
+        try:
+            if attempt.forward is None:
+                step_done(self._core, attempt.run, attempt, arrival)
+            else:
+                attempt.forward(arrival)
+        except BaseException as error:
+            # Nobody awaits this task: without a word the run would wait for ever.
+            self._on_bug(error)
+            raise
+
+    def _raised(self, attempt: Attempt, error: BaseException) -> None:
+        if isinstance(error, asyncio.CancelledError):
+            self._cancelled(attempt)
+        elif isinstance(error, MayNotAct):
+            self._wait_to_act(attempt)
+        elif isinstance(error, KeyboardInterrupt | SystemExit):
+            # The process is being taken down: not an outcome.
+            step_lost(attempt.run, attempt, attempt.op.position)
+            self._on_interrupt(error)
+            raise error  # Out of the application's loop, from wherever the step ran.
+        elif comes_of_the_end(error) and (self._core.closing or not self._loop.is_running()):
+            step_lost(attempt.run, attempt, attempt.op.position)
+        else:
+            self._fail(attempt, error)
+
+    def _cancelled(self, attempt: Attempt) -> None:
+        """A function ended by CancelledError: asked by the code, by the host, or by itself."""
+        name = attempt.op.name
+        attempt.forward = None
+        if attempt.cancel_requested:
+            self._finish(attempt, StepCancelled(f"step '{name}' was cancelled while it ran"))
+        elif self.closing or (attempt.task is not None and attempt.task.cancelling() > 0):
+            step_lost(attempt.run, attempt, attempt.op.position)
+        else:
+            text = f"step '{name}' raised CancelledError though nobody cancelled it"
+            self._fail(attempt, StepCancelled(text, spontaneous=True))
+
+    def _timed_out(self, attempt: Attempt) -> None:
+        """The attempt failed; whatever its function still brings is late."""
+        attempt.forward = None
+        if not attempt.is_lost or attempt.task is None:  # A lost task was cancelled already.
+            self._request_stop(attempt, kills=True)
+        if attempt.is_lost:
+            return
+        timeout_s = attempt.op.timeout_s
+        error = StepTimeout(
+            f"step '{attempt.op.name}' ran longer than its timeout of {timeout_s:g} s"
+        )
+        self._fail(attempt, error)
+
+    def _fail(self, attempt: Attempt, error: BaseException) -> None:
+        """An attempt failed: another one, or the step's outcome."""
+        if attempt.timed_since_ns is not None:
+            self._end_sample(attempt, attempt.timed_since_ns)
+        # The successor may not know of a cancellation: its record can be undecided.
+        if attempt.cancel_requested and attempt.forward is None:
+            self._finish(attempt, error)
+            return
+        op, now_us = attempt.op, self._core.log.now_us()
+        follows = call_at_level(
+            op.owner.format_level,
+            failed_attempt,
+            op,
+            attempt.attempt,
+            attempt.first_us,
+            error,
+            now_us,
+            self._random,
+        )
+        if isinstance(follows, AttemptFailed):
+            try:
+                if attempt.forward is None:
+                    step_failed(self._core, attempt.run, attempt, follows)
+                else:
+                    attempt.forward(follows)
+            except BaseException as bug:
+                self._on_bug(bug)
+                raise
+        else:
+            self._done(attempt, follows)
+
+    def _finish(self, attempt: Attempt, error: BaseException) -> None:
+        """The step's outcome is this failure."""
+        op = attempt.op
+        arrival = call_at_level(op.owner.format_level, failure, op.position, attempt.attempt, error)
+        self._done(attempt, arrival)

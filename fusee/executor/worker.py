@@ -1,0 +1,216 @@
+"""The program of a worker process, and the messages that it exchanges with its engine.
+
+    engine                              worker
+    Load(pickled function and input) ─> imports what it needs ─> Reply
+    Call(key, attempt, deadline)     ─> calls the function    ─> Reply
+
+Loading is separate so that the step's timeout and the check of the right to act (E-2) come after
+the imports. A second pipe carries requests to stop, and its end tells the worker that the engine's
+process is gone. `fusee.executor.process_pool` is the other side. Both ends belong to one program,
+so they may use pickle; nothing here is stored or sent to another machine.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import pickle
+import runpy
+import signal
+import sys
+from contextlib import suppress
+from threading import Thread
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
+
+from fusee.base.errors import EncodeError
+from fusee.base.exceptions import add_note
+from fusee.executor.attempt import ObservedStep
+from fusee.io.host.fork import keep_from_children
+from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
+from fusee.record.failure.encode import encode_failure
+from fusee.record.failure.recorded import repr_of
+from fusee.sdk.current import CURRENT
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+MAIN_ALIAS = "__mp_main__"
+"""The name of the application's main module in a worker. `multiprocessing` uses the same one."""
+NUMBER_BYTES = 8
+_PR_SET_PDEATHSIG = 1
+
+is_importing_main = False
+"""True in a worker while it imports the application's main module."""
+
+
+class Load(NamedTuple):
+    """Get ready to call a function."""
+
+    call: bytes
+    """The function with its arguments, pickled."""
+    argv: list[str]
+    main_module: str | None
+    """The name under which `python -m` ran the main module."""
+    main_file: str | None
+
+
+class Call(NamedTuple):
+    """Call the function that was loaded last."""
+
+    number: int
+    """Counts the calls of one worker. A request to stop names it."""
+    key: str
+    attempt: int
+    deadline: float | None
+
+
+class Reply(NamedTuple):
+    """The answer to either request."""
+
+    value: bytes = b""
+    """What the function returned, pickled."""
+    failure: bytes = b""
+    """What was raised, as the journal records it: many exceptions do not survive pickle."""
+    saw_stop: bool = False
+
+
+def send(pipe: BinaryIO, message: Load | Call | Reply) -> None:
+    """Write one message."""
+    pickle.dump(message, pipe)
+    pipe.flush()
+
+
+class _StopRequests:
+    """Reads requests to stop in a thread, and ends the process when their pipe closes."""
+
+    def __init__(self, fd: int) -> None:
+        self.number = 0
+        """The last call that was asked to stop."""
+        Thread(target=self._read, args=(fd,), name="fusee-stop-requests", daemon=True).start()
+
+    def _read(self, fd: int) -> None:
+        while data := os.read(fd, NUMBER_BYTES):
+            self.number = int.from_bytes(data)
+        os._exit(0)
+
+
+class _WorkerStep(ObservedStep):
+    """What `current_step()` returns in a worker."""
+
+    def __init__(self, call: Call, stop_requests: _StopRequests) -> None:
+        self.attempt = call.attempt
+        self.deadline = call.deadline
+        self._call = call
+        self._stop_requests = stop_requests
+
+    @property
+    def key(self) -> str:
+        """Idempotency key "id/ordinal/position"."""
+        return self._call.key
+
+    @property
+    def is_stop_requested(self) -> bool:  # type: ignore[override]
+        """Whether the engine has asked this call to stop."""
+        return self._stop_requests.number == self._call.number
+
+
+class _Loader(pickle.Unpickler):
+    """Unpickles a call, and imports the main module only if the call refers to it."""
+
+    def __init__(self, load: Load) -> None:
+        super().__init__(io.BytesIO(load.call))
+        self._load = load
+
+    def find_class(self, module: str, name: str, /) -> Any:
+        """Return a function or class by its name."""
+        if module == "__main__" and sys.modules["__main__"].__name__ != MAIN_ALIAS:
+            _import_main(self._load)
+        return super().find_class(module, name)
+
+
+def _import_main(load: Load) -> None:
+    """Run the application's main module under another name, so that its main block is skipped."""
+    global is_importing_main  # noqa: PLW0603  # one process, one main module
+    is_importing_main = True
+    try:
+        if load.main_module is not None:
+            names = runpy.run_module(load.main_module, run_name=MAIN_ALIAS, alter_sys=True)
+        else:
+            names = runpy.run_path(load.main_file or "", run_name=MAIN_ALIAS)
+    except BaseException as error:
+        add_note(
+            error,
+            "raised while a worker process imported the main module for a step with process=True;"
+            ' start the application only under `if __name__ == "__main__":`',
+        )
+        raise
+    finally:
+        is_importing_main = False
+    main = sys.modules["__main__"] = sys.modules[MAIN_ALIAS] = ModuleType(MAIN_ALIAS)
+    main.__dict__.update(names)
+
+
+def _call(function: Callable[[], Any], step: _WorkerStep) -> Reply:
+    token = CURRENT.set(step)
+    try:
+        return Reply(_pickled(function()), saw_stop=step.saw_stop)
+    except BaseException as error:  # SystemExit too: it fails the attempt, and ends nothing.
+        return Reply(failure=encode_failure(error), saw_stop=step.saw_stop)
+    finally:
+        CURRENT.reset(token)
+        for stream in (sys.stdout, sys.stderr):  # A worker ends without flushing.
+            with suppress(Exception):
+                stream.flush()
+
+
+def _pickled(value: Any) -> bytes:
+    try:
+        return pickle.dumps(value)
+    except Exception as error:
+        raise EncodeError(
+            f"the step ran, but its result cannot leave the worker process: {repr_of(error)}"
+        ) from error
+
+
+def _die_with_parent() -> None:
+    """Have Linux kill this process when its parent ends, also while C code keeps the lock."""
+    with suppress(ImportError, AttributeError, OSError):
+        import ctypes
+
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def _ignore_signal(number: int, frame: object) -> None:
+    """Do nothing. Unlike `SIG_IGN`, a handler is not inherited by programs that a step starts."""
+
+
+def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
+    """Answer requests until the engine closes the pipes."""
+    _die_with_parent()
+    reset_stop_signals_in_children()
+    for number in STOP_SIGNALS:
+        # A service manager signals every process. The engine drains first, then ends its workers.
+        signal.signal(number, _ignore_signal)
+    for fd in (requests_fd, replies_fd, stops_fd):
+        os.set_inheritable(fd, False)
+        keep_from_children(fd)
+    stop_requests = _StopRequests(stops_fd)
+    function: Callable[[], Any] | None = None
+    with (
+        suppress(EOFError, BrokenPipeError),
+        open(requests_fd, "rb") as requests,
+        open(replies_fd, "wb") as replies,
+    ):
+        while True:
+            request: Load | Call = pickle.load(requests)
+            if isinstance(request, Call):
+                assert function is not None, "a call follows a load that succeeded"
+                reply, function = _call(function, _WorkerStep(request, stop_requests)), None
+            else:
+                sys.argv = request.argv
+                try:
+                    reply, function = Reply(), _Loader(request).load()
+                except BaseException as error:
+                    reply = Reply(failure=encode_failure(error))
+            send(replies, reply)

@@ -1,0 +1,1 @@
+"""Directories, locks and durable writes on a real disk."""

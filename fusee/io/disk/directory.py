@@ -1,0 +1,327 @@
+"""One process a directory: who may open it, and who has.
+
+The lock is flock on the directory and on its file `lock`: the kernel drops it with the process, so
+nothing a dead process left behind is ever an obstacle. The file says who holds it, for people only;
+that is never trusted. And people remove it, or a cleaner of old files does: then two processes
+could hold locks on two files of one name, but not on the one directory.
+
+A forked child shares the lock with its parent, and would keep it after the parent's death:
+children close theirs at once and may not use the engine.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+import sys
+import time
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec import Struct
+
+from fusee.base.errors import DirectoryLocked, DirectoryRefused, ForkedEngine
+from fusee.base.logging import logger
+from fusee.io.disk.file_systems import durability_warning, refusal_reason
+from fusee.io.disk.mounts import Mount, find_mount
+from fusee.io.disk.write_methods import sync_file
+from fusee.io.host import fork
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+if sys.platform != "win32":
+    import fcntl
+
+LOGGER = logger("fusee.disk")
+LOCK_FILE = "lock"
+_HOLDER_BYTES_MAX = 4096
+_OURS = ("superblock", "segment-", "spare-", "runs.db")
+"""What is measured is measured again where it cannot be read."""
+# How file systems say that they have no locks.
+_NO_LOCKS = (errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS)
+
+
+class LockHolder(Struct, frozen=True):
+    """Who holds a directory, as the lock file tells it."""
+
+    pid: int
+    host: str
+    started: str
+
+
+class Directory:
+    """A directory that this process, and no other, has open. Made by `acquire`."""
+
+    def __init__(self, path: Path, fds: tuple[int, ...]) -> None:
+        self.path = path
+        self._fds = fds
+        self._id = _id_of(fds)
+        self._generation = fork.generation
+        self.withheld_because = ""
+
+    @classmethod
+    def acquire(cls, path: Path | str) -> Directory:
+        """Make the directory if there is none, and lock it.
+
+        Raises DirectoryRefused or DirectoryLocked.
+        """
+        path = Path(path).absolute()
+        check_platform(path)
+        try:
+            make_directory(path)
+            check_file_system(path, find_mount(path))
+            fds = _open(path, os.O_RDWR | os.O_CREAT)
+        except (OSError, ValueError) as error:
+            raise _refusal(path, error) from error
+        try:
+            _lock(path, fds)
+            _check_files(path)
+            _name_holder(fds[-1])
+        except BaseException as error:
+            _close(fds)
+            if isinstance(error, OSError):
+                raise _refusal(path, error) from error
+            raise
+        directory = cls(path, fds)
+        _held[directory._id] = directory
+        return directory
+
+    @property
+    def is_held(self) -> bool:
+        """Whether this object still holds the lock."""
+        return bool(self._fds)
+
+    @property
+    def is_owner(self) -> bool:
+        """Whether this is the process that acquired it, not a child forked later."""
+        return self._generation == fork.generation
+
+    def check_owner(self) -> None:
+        """Raise ForkedEngine in a child forked after `acquire`. Costs one comparison."""
+        if self._generation != fork.generation:
+            raise ForkedEngine(
+                f"{self.path} was opened by the parent of this process; open an engine of its own"
+                " after os.fork() (with a pre-forking web server: in the worker's lifespan), on a"
+                " directory of its own"
+            )
+
+    def withhold_release(self, reason: str) -> None:
+        """Keep the lock until the process ends, whatever is released later.
+
+        After a failed buffered flush the page cache shows what the disk does not hold, so
+        opening again from this process would believe in lost data.
+        """
+        self.withheld_because = reason
+
+    def release(self) -> None:
+        """Let others open the directory. Idempotent; without effect once withheld."""
+        if not self._fds or self.withheld_because:
+            return
+        fds, self._fds = self._fds, ()
+        del _held[self._id]
+        # So that nobody who loses a race for the lock is told of a holder long gone.
+        with suppress(OSError):
+            os.ftruncate(fds[-1], 0)
+        _close(fds)
+
+    def close_in_child(self) -> None:
+        """Drop a forked child's share of the lock, which stays the parent's."""
+        _close(self._fds)
+        self._fds = ()
+
+
+@contextmanager
+def kept_closed(path: Path) -> Generator[None, None, None]:
+    """Keep everybody from opening a directory, without a change to it, as long as it is read.
+
+    Raises `DirectoryLocked` where somebody has it open. A backup may have no lock file.
+    """
+    try:
+        fds = _open(path, os.O_RDONLY)
+    except FileNotFoundError:
+        fds = (os.open(path, os.O_RDONLY),)
+    try:
+        _lock(path, fds)
+        yield
+    finally:
+        _close(fds)
+
+
+def check_platform(path: Path) -> None:
+    """Refuse operating systems on which a directory cannot be opened."""
+    if sys.platform == "win32":
+        raise DirectoryRefused(
+            f"{path} cannot be opened: directories are not supported on Windows; use"
+            ' Engine.open(":memory:") there, or Linux (WSL) or macOS'
+        )
+
+
+def make_directory(path: Path) -> None:
+    """Make a directory and its parents, readable for their owner only, and durable."""
+    missing: list[Path] = []
+    for place in (path, *path.parents):
+        if place.exists():
+            break
+        missing.append(place)
+    for place in reversed(missing):
+        place.mkdir(mode=0o700, exist_ok=True)
+        sync_directory(place.parent)
+    if not path.is_dir():
+        raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(path))
+
+
+def check_file_system(path: Path, mount: Mount) -> None:
+    """Refuse a network file system, and warn of any other that may lose acknowledged work."""
+    if reason := refusal_reason(mount):
+        raise DirectoryRefused(f"{path} {reason}")
+    if warning := durability_warning(mount):
+        LOGGER.warning("%s %s", path, warning)
+
+
+def _check_files(path: Path) -> None:
+    """Refuse files of another user, as a command run as root leaves them.
+
+    Found out later, by who reads them, they would be taken for damaged.
+    """
+    effective = os.access in os.supports_effective_ids
+    for name in os.listdir(path):
+        if name.startswith(_OURS) and not os.access(
+            path / name, os.R_OK | os.W_OK, effective_ids=effective
+        ):
+            error = PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path / name))
+            raise _refusal(path, error)
+
+
+def read_holder(lock_fd: int) -> LockHolder | None:
+    """Return who wrote the lock file, None when it says nothing that can be read."""
+    try:
+        data = os.pread(lock_fd, _HOLDER_BYTES_MAX, 0)
+        return msgspec.json.decode(data, type=LockHolder)
+    except (msgspec.DecodeError, UnicodeDecodeError, OSError):
+        # Empty, half written or not ours: the lock counts, not what the file says.
+        return None
+
+
+# Locks of this process by (device, inode) of the directory: two paths may lead to one.
+_held: dict[tuple[int, int], Directory] = {}
+
+
+def _close_in_child() -> None:
+    for directory in _held.values():
+        directory.close_in_child()
+    _held.clear()
+
+
+fork.call_in_child(_close_in_child)
+
+
+def _open(path: Path, flags: int) -> tuple[int, ...]:
+    """Open a directory and, last, its lock file."""
+    dir_fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        return dir_fd, os.open(path / LOCK_FILE, flags, 0o600)
+    except BaseException:
+        os.close(dir_fd)
+        raise
+
+
+def _close(fds: tuple[int, ...]) -> None:
+    for fd in fds:
+        os.close(fd)
+
+
+def _lock(path: Path, fds: tuple[int, ...]) -> None:
+    try:
+        for fd in fds:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        raise _locked(path, fds) from None
+    except OSError as error:
+        if error.errno in _NO_LOCKS:
+            raise DirectoryRefused(
+                f"{path}: this file system has no locks ({error.strerror}), so two processes could"
+                " open it at once; use a directory on a local disk"
+            ) from error
+        raise _refusal(path, error) from error
+
+
+def _locked(path: Path, fds: tuple[int, ...]) -> DirectoryLocked:
+    own = _held.get(_id_of(fds))
+    if own is None:
+        return _locked_elsewhere(path, read_holder(fds[-1]))
+    pid, host = os.getpid(), socket.gethostname()
+    if own.withheld_because:
+        text = (
+            f"{path} stays locked until this process (pid {pid}) ends: {own.withheld_because};"
+            " restart the process"
+        )
+    else:
+        text = (
+            f"{path} is already open in this process (pid {pid}); use the engine that is open,"
+            " or close it first"
+        )
+    return DirectoryLocked(text, pid, host)
+
+
+def _locked_elsewhere(path: Path, holder: LockHolder | None) -> DirectoryLocked:
+    advice = (
+        "one process a directory: run the web server with one worker per host, or stop the"
+        " other process first"
+    )
+    if holder is None:
+        return DirectoryLocked(f"{path} is open in another process; {advice}")
+    return DirectoryLocked(
+        f"{path} is open in process {holder.pid} on {holder.host} since {holder.started}; {advice}",
+        holder.pid,
+        holder.host,
+    )
+
+
+def _name_holder(lock_fd: int) -> None:
+    """Say who holds the lock, if the disk takes it: a full one is no reason not to open."""
+    now = datetime.fromtimestamp(int(time.time()), UTC)
+    holder = LockHolder(os.getpid(), socket.gethostname(), now.isoformat())
+    with suppress(OSError):
+        os.ftruncate(lock_fd, 0)
+        os.pwrite(lock_fd, msgspec.json.encode(holder) + b"\n", 0)
+
+
+def _id_of(fds: tuple[int, ...]) -> tuple[int, int]:
+    return fork.identity(fds[0])
+
+
+def sync_directory(path: Path) -> None:
+    """Make durable which files a directory holds."""
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        sync_file(fd)
+    finally:
+        os.close(fd)
+
+
+def _refusal(path: Path, error: OSError | ValueError) -> DirectoryRefused:
+    if isinstance(error, ValueError):
+        return DirectoryRefused(f"{str(path)!r} is not a path ({error}); name a directory")
+    place = error.filename or path
+    match error.errno:
+        case errno.ENOTDIR | errno.EEXIST:
+            text = f"{place} is not a directory; name one, or move the file away"
+        case errno.EACCES | errno.EPERM:
+            text = (
+                f"no permission for user {os.geteuid()} at {place}; run as the directory's owner,"
+                f" or give it to this user with all its files (chown -R {os.geteuid()} {path})"
+            )
+        case errno.EROFS:
+            text = f"{place} is on a read-only file system; use another, or mount it writable"
+        case errno.EMFILE | errno.ENFILE:
+            text = f"{error.strerror}; raise the limit (ulimit -n), and open it again"
+        case errno.ENOSPC | errno.EDQUOT:
+            text = f"no space at {place}; free some, and open it again"
+        case _:
+            text = f"{place}: {error.strerror}; name a directory on a local disk"
+    return DirectoryRefused(f"{path} cannot be opened: {text}")

@@ -1,0 +1,1 @@
+"""The host process: clocks, threads, forks and the interpreter lock."""

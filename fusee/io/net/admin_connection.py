@@ -1,0 +1,137 @@
+"""Operators' questions at a replica's listener, once they are let in (`fusee.wire.admin_messages`).
+
+A visitor has one question open at a time and may not be silent for long. Bytes that are no
+question end the visit by a named fault; whatever a visitor does, the group goes on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Protocol
+
+from fusee.base.logging import logger
+from fusee.wire.admin_messages import No, NoReason, decode_question, encode
+from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_parts
+from fusee.wire.hello import TEXT_MAX
+
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Callable
+
+    from fusee.wire.admin_messages import Answer, Question
+
+LOGGER = logger("fusee.peers")
+IDLE_S = 30.0
+"""How long a visitor may say nothing."""
+
+
+class Desk(Protocol):
+    """Who answers operators."""
+
+    async def answer(self, question: Question) -> Answer:
+        """Answer one question. What it raises is told as a failure, and logged."""
+        ...
+
+
+class Visit(asyncio.Protocol):
+    """The connection of one operator's command. Takes over a socket that is connected."""
+
+    def __init__(
+        self,
+        transport: asyncio.Transport,
+        decoder: FrameDecoder,
+        desk: Desk,
+        on_end: Callable[[Visit, BadFrame | None], None],
+    ) -> None:
+        self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.tls: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
+        self._transport = transport
+        self._decoder = decoder
+        self._desk = desk
+        self._on_end = on_end
+        self._bad: BadFrame | None = None
+        self._answering: asyncio.Task[None] | None = None
+        self._deadline: asyncio.TimerHandle | None = None
+        self._is_full = False
+        self._expect_more()
+        self._go_on()
+
+    def data_received(self, data: bytes) -> None:
+        """Bytes have come."""
+        self._decoder.feed(data)
+        if self._answering is not None or self._is_full:
+            # A visitor cannot make us keep more than this. Who waits as it should is read on:
+            # else nobody would notice that it has hung up, and what it waits for would go on.
+            self._transport.pause_reading()
+        self._go_on()
+
+    def pause_writing(self) -> None:
+        """The visitor does not take its answers."""
+        self._is_full = True
+
+    def resume_writing(self) -> None:
+        """It does again."""
+        self._is_full = False
+        self._go_on()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """The socket is closed."""
+        self._forget_deadline()
+        if self._answering is not None:
+            self._answering.cancel()
+        if not self.gone.done():
+            self.gone.set_result(None)
+        self._on_end(self, self._bad)
+
+    def close(self) -> None:
+        """Hang up, after what was answered."""
+        self._transport.close()
+
+    def abort(self) -> None:
+        """Hang up at once."""
+        self._transport.abort()
+
+    def _go_on(self) -> None:
+        """Answer the next question if it is there, and none is being answered."""
+        if self._answering is not None or self._is_full or self._transport.is_closing():
+            return
+        try:
+            frame = self._decoder.take()
+            if frame is None:
+                self._transport.resume_reading()
+                return
+            if frame.kind is not FrameKind.REQUEST:
+                raise BadFrame(FrameFault.UNEXPECTED_KIND, frame.kind.name)
+            question = decode_question(frame.body)
+        except BadFrame as bad:
+            self._bad = bad
+            self._say(No(NoReason.NOT_UNDERSTOOD, f"{bad}: is it another release?"[:TEXT_MAX]))
+            self.close()
+            return
+        self._forget_deadline()
+        loop = asyncio.get_running_loop()
+        self._answering = loop.create_task(self._answer(question), name="fusee-visit")
+
+    async def _answer(self, question: Question) -> None:
+        try:
+            answer = await self._desk.answer(question)
+        except Exception as error:  # A question must not end the replica; the answer says it.
+            LOGGER.exception("an operator's question failed")
+            answer = No(NoReason.FAILED, f"{type(error).__name__}: {error}"[:TEXT_MAX])
+        self._answering = None
+        self._say(answer)
+        self._expect_more()
+        self._go_on()
+
+    def _say(self, answer: Answer) -> None:
+        for frame in encode_parts(encode(answer)):
+            self._transport.write(frame)
+
+    def _expect_more(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._deadline = loop.call_later(IDLE_S, self._transport.abort)
+
+    def _forget_deadline(self) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+            self._deadline = None

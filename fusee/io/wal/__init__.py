@@ -1,0 +1,1 @@
+"""Open write-ahead logs, for a standalone engine and for a replica."""

@@ -1,0 +1,125 @@
+"""The log of another directory, written anew as that of a lone engine with ids of its own.
+
+    write_log(device, new, batches)
+
+Every batch gets the new group's id, and so another hash: no replica of the old group can ever
+take one of them for its own, nor the other way round (B-2, L-4). Small batches are put together
+on the way, so what comes out is smaller, and reads faster. A group of records stays whole.
+
+A crash leaves a part of the log that looks like a whole one: give the directory its name last.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.ids import OpNumber
+from fusee.base.limits import BATCH_CLOSE_BYTES
+from fusee.io.wal.standalone import FileLog
+from fusee.log.batch import DATA, build_batch, sections
+from fusee.record.group import join_sections
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from fusee.io.wal.files import NewGroup
+    from fusee.log.batch import Batch
+    from fusee.log.device import Device
+    from fusee.log.segment import SegmentSizes
+
+
+class Packed(msgspec.Struct):
+    """What several batches hold, by shard, as one that is still to be made."""
+
+    by_shard: dict[int, list[memoryview]] = {}
+    size_bytes: int = 0
+    ts_us: int = 0
+    group_count: int = 0
+
+    def add(self, batch: Batch) -> None:
+        """Put the groups of the next batch behind those of each shard."""
+        for shard, content in sections(batch):
+            self.by_shard.setdefault(shard, []).append(content)
+        self.size_bytes += len(batch.data)
+        self.ts_us = batch.ts_us
+        self.group_count += batch.group_count
+
+    @property
+    def sections(self) -> list[tuple[int, bytes]]:
+        """The sections of the one batch."""
+        return [(shard, join_sections(self.by_shard[shard])) for shard in sorted(self.by_shard)]
+
+
+def pack(batches: Iterable[Batch]) -> Iterator[Packed]:
+    """Yield what engines have recorded, in batches as large as they may be.
+
+    The protocol's own batches are left out: they speak of members that the new log has not.
+    """
+    packed = Packed()
+    for batch in batches:
+        if batch.kind != DATA:
+            continue
+        if packed.by_shard and packed.size_bytes + len(batch.data) > BATCH_CLOSE_BYTES:
+            yield packed
+            packed = Packed()
+        packed.add(batch)
+    if packed.by_shard:
+        yield packed
+
+
+def write_log(
+    device: Device, new: NewGroup, batches: Iterable[Batch], sizes: SegmentSizes | None = None
+) -> int:
+    """Format an empty directory and write batches to it, in order; return how many it took.
+
+    Raises what `batches` raises, `StorageFull`, and OSError; then the directory is of no use.
+    """
+    log = FileLog.open(
+        device, submitter=_Inline(device), on_batch=_none, now_us=0, format_new=new, sizes=sizes
+    ).log
+    view = log.superblock.view + 1  # A lone engine leads a view of its own in each life.
+    log.save_superblock(msgspec.structs.replace(log.superblock, view=view, log_view=view))
+    for packed in pack(batches):
+        batch = build_batch(
+            new.group_id,
+            epoch=0,
+            view=view,
+            op=OpNumber(log.head_op + 1),
+            prev=log.head_hash,
+            commit_op=log.head_op,
+            ts_us=packed.ts_us,
+            sections=packed.sections,
+            group_count=packed.group_count,
+        )
+        log.submit(batch, log.durable_op, _done)
+    if log.wants_seal:
+        log.submit_seal(log.durable_op, _done)
+    return log.head_op
+
+
+class _Inline:
+    """Writes within the call. What fails is raised: nobody goes on with such a log."""
+
+    def __init__(self, device: Device) -> None:
+        self._device = device
+
+    def submit(
+        self,
+        file: str,
+        offset: int,
+        data: memoryview,
+        on_done: Callable[[BaseException | None], None],
+    ) -> None:
+        self._device.write(file, offset, data)
+        on_done(None)
+
+
+def _none(batch: Batch) -> None:
+    raise AssertionError(f"a new directory holds op {batch.op}")
+
+
+def _done(error: BaseException | None) -> None:
+    if error is not None:
+        raise error

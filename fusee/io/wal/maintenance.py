@@ -1,0 +1,146 @@
+"""Upkeep off the hot path: the next log segment is made ahead; free space, and that the files are
+still there, is watched."""
+
+from __future__ import annotations
+
+import errno
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import StorageFull
+from fusee.base.logging import logger
+from fusee.log.device import NotBegun
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+    from typing import Any
+
+    from fusee.io.host.environment import Aside, Surroundings
+    from fusee.io.wal.log_base import OpenLog
+    from fusee.log.segment_writer import Preparation
+
+LOGGER = logger("fusee")
+SPACE_LOOK_S = 1.0
+"""How often free space is asked for, and how soon a segment is tried again."""
+FULL_LOOK_S = 10.0
+"""How soon that is where it found no space: an attempt may write all of it in vain."""
+_SPACE_LOOK_NS = int(SPACE_LOOK_S * 1e9)
+
+
+class Upkeep:
+    """Looks after one log, on its owner's loop. Does nothing where there are no files."""
+
+    def __init__(
+        self,
+        log: OpenLog[Any] | None,
+        loop: asyncio.AbstractEventLoop,
+        surroundings: Surroundings,
+        wake: Callable[[Callable[[], None]], object],
+        stop: Callable[[BaseException], None],
+        on_space: Callable[[bool], None],
+    ) -> None:
+        """`on_space` is told, now and then, whether space is low."""
+        self._on_space = on_space
+        self._log = log
+        self._loop = loop
+        self._wake = wake
+        self._stop = stop
+        self._run_apart = surroundings.run_apart
+        self._monotonic_ns = surroundings.clock.monotonic_ns
+        self._working = False
+        self._making: Aside | None = None
+        self._retry: asyncio.TimerHandle | None = None
+        self._warned = False
+        self._space_due_ns = 0
+        self._plan_due_ns = 0
+        self._again: asyncio.TimerHandle | None = None
+        if log is not None:
+            log.on_segment_due = lambda: loop.call_soon(self.look)
+            self._look_at_space()
+
+    def look(self) -> None:
+        """Check free space and begin making the next segment, if either is due."""
+        if self._log is None or self._log.failed is not None:
+            return
+        now_ns = self._monotonic_ns()
+        if now_ns >= self._space_due_ns:
+            self._look_at_space()
+        if self._log.failed is not None or self._working or now_ns < self._plan_due_ns:
+            return
+        preparation = self._log.plan_ahead()
+        if preparation is None:
+            return
+        self._working = True
+        # A thread for each: one is needed every 64 MiB, and the fill must not wait for steps.
+        try:
+            self._making = self._run_apart(lambda: self._make(preparation), "fusee-segment")
+        except RuntimeError as error:
+            # There is time. Filled here it would keep a replica's heartbeats for long.
+            self._made(preparation, NotBegun(errno.EAGAIN, str(error)))
+
+    def _look_at_space(self) -> None:
+        """Refuse starts while space is low. Others fill disks too, and others free them."""
+        assert self._log is not None
+        self._space_due_ns = self._monotonic_ns() + _SPACE_LOOK_NS
+        try:
+            self._log.check_there()
+            is_low = self._log.is_storage_low
+        except OSError as error:
+            self._log.fail(error)
+            self._stop(error)
+            return
+        self._on_space(is_low)
+        if self._again is not None:
+            self._again.cancel()
+        # An engine that refuses everything may turn no more; so it looks by itself.
+        self._again = self._loop.call_later(SPACE_LOOK_S, self._look_again) if is_low else None
+
+    def _look_again(self) -> None:
+        self._space_due_ns = 0
+        self.look()
+
+    def _make(self, preparation: Preparation) -> None:
+        assert self._log is not None
+        failure: BaseException | None = None
+        try:
+            self._log.carry_out(preparation)
+        except BaseException as error:
+            failure = error
+        self._wake(lambda: self._made(preparation, failure))
+
+    def _made(self, preparation: Preparation, failure: BaseException | None) -> None:
+        log = self._log
+        self._working = False
+        if log is None:
+            return  # Closed meanwhile; the next open finds the file.
+        if failure is not None:
+            again_s = FULL_LOOK_S if isinstance(failure, StorageFull) else SPACE_LOOK_S
+            self._plan_due_ns = self._monotonic_ns() + int(again_s * 1e9)
+            self._tell_why(failure)
+        log.adopt(preparation, failure)
+        if log.failed is not None:
+            self._stop(log.failed)
+        else:
+            self._look_at_space()
+
+    def _tell_why(self, failure: BaseException) -> None:
+        """Say once why a segment cannot be made, if that may pass; and see whether it has."""
+        if isinstance(failure, NotBegun):
+            # A batch may wait for it, and an engine whose batches wait turns no more.
+            self._retry = self._loop.call_later(SPACE_LOOK_S, self._plan_again)
+            if not self._warned:
+                LOGGER.warning("the next log segment cannot be made yet: %s", failure)
+        self._warned = isinstance(failure, NotBegun)
+
+    def _plan_again(self) -> None:
+        self._plan_due_ns = 0
+        self.look()
+
+    def close(self) -> None:
+        """Wait for a segment being made, bounded: its file belongs to the directory."""
+        for timer in (self._again, self._retry):
+            if timer is not None:
+                timer.cancel()
+        if self._making is not None:
+            self._making.join(5.0)
+        self._log = None

@@ -1,0 +1,432 @@
+"""The log of one member of a group: the duties of a replica, made durable on a device.
+
+    submit(duty) ── queue ── one after another ── frames ── Submitter ── on_done
+
+Belongs to the node's thread. One write is in flight at a time; the frames of a bracket share
+writes. Effects come in the order of submission, and nothing is durable after an error (S-8).
+A single batch for an idle log, which is the normal case, does not pass through the queue.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.errors import StorageFull
+from fusee.io.wal.duty_queue import QueuedLog, nobody_waits
+from fusee.io.wal.files import saving
+from fusee.log import superblock as sb
+from fusee.log.bracket import Note, bracket_gen
+from fusee.log.content import Bracket
+from fusee.log.device import NotBegun
+from fusee.log.lookup import Lookup, look_through
+from fusee.log.replica_writer import (
+    MemberWriter,
+    batch_frame,
+    begin_frame,
+    commit_frame,
+    seal_frame,
+)
+from fusee.log.retained_length import first_kept
+from fusee.log.start_points import enter_segment
+from fusee.log.superblock import BatchId, LogBase, Role
+from fusee.vr.catch_up import fitting
+from fusee.vr.log_write import identity_of
+from fusee.vr.ready import Duty, Install, Keep, ReadLog, Rewrite, Save, Stage, Write
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Sequence
+
+    from fusee.io.wal.duty_queue import Done, Steps
+    from fusee.log.batch import Batch
+    from fusee.log.content import FramePlace, LogContent
+    from fusee.log.device import Device, Submitter
+    from fusee.log.replica_writer import NewFrame
+    from fusee.log.segment import SegmentHeader
+    from fusee.log.segment_writer import Preparation
+    from fusee.log.superblock import Checkpoint, Stored, Superblock
+    from fusee.vr.reconfig.members import Table
+
+
+class GroupLog(QueuedLog):
+    """Implements `node.group_storage.GroupStorage`. Made by
+    `fusee.io.wal.replica_open.open_member`."""
+
+    def __init__(
+        self,
+        device: Device,
+        submitter: Submitter,
+        writer: MemberWriter,
+        stored: Stored,
+        content: LogContent,
+        headers: Sequence[SegmentHeader],
+    ) -> None:
+        super().__init__(device, submitter, writer, stored)
+        self._content = content
+        self._headers = {header.number: header for header in headers}
+
+    # ------------------------------------------------------------ what the node asks for
+
+    @property
+    def head(self) -> BatchId:
+        """Identity of the last batch that is durable, whole or not."""
+        return self._content.log.head
+
+    def submit(self, duty: Duty, on_done: Done) -> None:
+        """Make a duty durable; see `GroupStorage`. Raises `EngineStopped` after a failure."""
+        if not (isinstance(duty, Write) and self._append_at_once(duty.batches, on_done)):
+            self._add(self._carry_out(duty), on_done)
+
+    @property
+    def wants_seal(self) -> bool:
+        """Whether something is durable that no later frame witnesses yet (S-7)."""
+        return not self.busy and not self._writer.is_sealed
+
+    def submit_seal(self, on_done: Done) -> None:
+        """Write a witness of everything that is durable."""
+        self._add(self._seal(), on_done)
+
+    def read(self, asked: ReadLog) -> list[Batch]:
+        """Return what can be read of what a member asked for (H-3)."""
+        lookup = self._lookup()
+        if asked.after is None:
+            found = ((wanted, lookup.batch_now(wanted.op)) for wanted in asked.wanted)
+            return fitting(batch for wanted, batch in found if batch and batch.hash == wanted.hash)
+        after = asked.after
+        batches = fitting(lookup.batch_now(op) for op in range(after.op + 1, asked.until_op + 1))
+        # The first one says what it follows; that one itself may have rotted for good (H-5).
+        return batches if batches and batches[0].prev == after.hash else []
+
+    def batches(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
+        """Return durable batches for this member's own engine, at least one if there is one.
+
+        They end before a damaged one, which the replica has repaired (H-2, H-5).
+        """
+        lookup = self._lookup()
+        found: list[Batch] = []
+        size_bytes = 0
+        for op in range(from_op, min(until_op, self.head.op) + 1):
+            batch = lookup.batch_now(op)
+            if batch is None:
+                break
+            size_bytes += len(batch.data)
+            if found and size_bytes > bytes_max:
+                break
+            found.append(batch)
+        return found
+
+    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+        """Read some of what no checkpoint of this member holds; see `GroupStorage`."""
+        held_op = max(self._content.log.base.op, self.superblock.checkpoint.op)
+        return look_through(self._lookup, self._content.log, max(from_op, held_op + 1))
+
+    def _lookup(self) -> Lookup:
+        return Lookup(self._device.read, self._headers, self._content.log)
+
+    # ------------------------------------------------------------ the normal case
+
+    def _append_at_once(self, batches: Sequence[Batch], on_done: Done) -> bool:
+        """Write one batch without queueing it, if the log is idle and the segment has room.
+
+        Return whether the write has begun.
+        """
+        if len(batches) > 1 or self._waiting or self._is_writing or self.failed is not None:
+            return False
+        batch, content, writer = batches[0], self._content, self._writer
+        frame = batch_frame(batch, content.log_gen, self._stored.superblock.log_view)
+        offset = writer.offset
+        if offset + frame.size_bytes > writer.size_bytes:
+            return False
+        assert content.log.head == BatchId(batch.op - 1, batch.prev), "not the next batch"
+        buffer = self._device.buffer(frame.size_bytes)
+        place = writer.encode_frame(buffer, frame, batch.op - 1)
+        if offset < writer.due_offset <= writer.offset:
+            self.on_segment_due()
+        self._is_writing = True
+        appended = partial(self._appended, BatchId(batch.op, batch.hash), place, on_done)
+        self._submitter.submit(writer.file, offset, buffer, appended)
+        return True
+
+    def _appended(
+        self, batch: BatchId, place: FramePlace, on_done: Done, error: BaseException | None
+    ) -> None:
+        self._is_writing = False
+        if error is not None:
+            self.fail(error)
+        if self.failed is None:
+            self._content.log.append(batch, place)
+        on_done(self.failed)
+        if self._waiting:
+            self._turn()
+
+    # ------------------------------------------------------------ duties
+
+    def _carry_out(self, duty: Duty) -> Steps:
+        match duty:
+            case Save():
+                return self._promise(duty)
+            case Write():
+                return self._write(duty.batches)
+            case Stage():
+                return self._stage(duty)
+            case Install():
+                return self._install(duty)
+            case Rewrite():
+                return self._rewrite(duty.batch)
+            case Keep():
+                return self._keep(duty)
+
+    def _promise(self, duty: Save) -> Steps:
+        log_view, vouch, unknown = duty.log_view, duty.vouch, duty.unknown
+        content = self._content
+        if content.view > log_view:
+            # Asked for before a bracket was durable: log and log view change together (I-3, S-16).
+            log_view, vouch, unknown = content.view, content.start, None
+        superblock = msgspec.structs.replace(
+            self.superblock,
+            view=duty.view,
+            log_view=log_view,
+            vouch=vouch,
+            unknown=unknown,
+            log_gen=content.log_gen,
+            remembered=duty.remembered,
+            role=Role.BARRED if duty.is_barred else self.superblock.role,
+        )
+        if duty.table.epoch > superblock.epoch:
+            superblock = _in_epoch(superblock, duty.table)
+        yield from self._save(superblock)
+
+    def _save(self, superblock: Superblock) -> Steps:
+        before = self.superblock
+        assert superblock.view >= before.view, "a promise went back (J3)"
+        assert superblock.log_view >= before.log_view, "a promise went back (J3)"
+        steps = saving(self._device, superblock, self._stored)
+        while True:
+            try:
+                offset, data = next(steps)
+            except StopIteration as end:
+                self._stored = end.value
+                return
+            yield sb.FILE, offset, memoryview(data)
+
+    def _write(self, batches: Sequence[Batch]) -> Steps:
+        content, first = self._content, batches[0]
+        assert content.log.head == BatchId(first.op - 1, first.prev), "not the next batch"
+        view = self.superblock.log_view
+        places: list[FramePlace] = []
+        yield from self._lay([batch_frame(b, content.log_gen, view) for b in batches], places)
+        for batch, place in zip(batches, places, strict=True):
+            content.log.append(identity_of(batch), place)
+
+    def _seal(self) -> Steps:
+        yield from self._lay([self._new_seal()], [])
+
+    def _new_seal(self) -> NewFrame:
+        return seal_frame(self.head, self._content.log_gen, self.superblock.log_view)
+
+    def _rewrite(self, batch: Batch) -> Steps:
+        """Write a damaged batch once more, behind the log: nothing durable is overwritten (B-4).
+
+        The copy does not say what came before it, so a seal does.
+        """
+        content = self._content
+        if content.log.damaged.get(batch.op) not in (batch.hash, b""):
+            return
+        places: list[FramePlace] = []
+        frame = batch_frame(batch, content.log_gen, self.superblock.log_view)
+        yield from self._lay([frame, self._new_seal()], places)
+        content.log.mend(identity_of(batch), places[0])
+        content.log.name(BatchId(batch.op - 1, batch.prev))
+
+    def _stage(self, duty: Stage) -> Steps:
+        view = self.superblock.view
+        frames = (yield from self._begin(duty.base, view)) if duty.after == duty.base else []
+        yield from self._lay_bracket(frames, duty.after, duty.batches, view)
+
+    def _install(self, duty: Install) -> Steps:
+        content = self._content
+        is_whole = duty.staged == duty.base
+        frames = (yield from self._begin(duty.base, duty.view)) if is_whole else []
+        bracket = content.bracket
+        assert bracket is not None, "nothing such staged"
+        assert bracket.stretch.base == duty.base, "nothing such staged"
+        bracket.view, bracket.start = duty.view, duty.start
+        if duty.checkpoint is not None:
+            yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view)
+            yield from self._begin_anew(duty, duty.checkpoint)
+            return
+        note = Note(duty.base, duty.head, duty.start, content.log_gen)
+        commit = commit_frame(note, bracket.log_gen, duty.view)
+        yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view, commit)
+        content.adopt(bracket)
+
+    def _begin_anew(self, duty: Install, checkpoint: Checkpoint) -> Steps:
+        """Let the log begin at a checkpoint, in one write of the superblock (C-3, C-6).
+
+        The bracket has no end: until the superblock says where it lies it is void.
+        """
+        content, before = self._content, self.superblock
+        unknown = before.unknown
+        if duty.view > before.log_view or (unknown and unknown.last_op <= duty.head.op):
+            unknown = None
+        base = content.begin_at_bracket()
+        superblock = msgspec.structs.replace(
+            before,
+            base=base,
+            log_view=duty.view,
+            vouch=duty.start,
+            unknown=unknown,
+            log_gen=content.log_gen,
+            checkpoint=checkpoint,
+            store_op=checkpoint.op,
+            ts_us=max(before.ts_us, checkpoint.ts_us),
+        )
+        yield from self._save(superblock)
+        self._retire(base)
+
+    def _keep(self, duty: Keep) -> Steps:
+        """Name a checkpoint, and begin the log at a later segment; then older ones are free."""
+        content, checkpoint = self._content, duty.checkpoint
+        superblock = msgspec.structs.replace(self.superblock, checkpoint=checkpoint)
+        if duty.is_fetched:
+            content.log.cover(checkpoint.op)
+            superblock = msgspec.structs.replace(superblock, store_op=checkpoint.op)
+        base = None
+        if content.log_gen == superblock.log_gen:
+            kept_bytes, free_bytes = self._writer.kept_bytes, self._device.free_bytes()
+            first = first_kept(self._headers, kept_bytes, free_bytes, is_awaited=duty.is_awaited)
+            base = content.let_go(duty.floor_op, first)
+        if base is not None:
+            superblock = msgspec.structs.replace(superblock, base=base)
+        yield from self._save(superblock)
+        if base is not None:
+            self._retire(base)
+
+    def _retire(self, base: LogBase) -> None:
+        """Let go of the segments before the one where the log begins."""
+        headers = [header for number, header in self._headers.items() if number < base.segment]
+        for header in headers:
+            name = self._writer.spare_for(header.number)
+            self._device.rename(header.file, name)
+            del self._headers[header.number]
+            self._writer.retire(name, header)
+
+    def _begin(
+        self, base: BatchId, view: int
+    ) -> Generator[tuple[str, int, memoryview] | None, None, list[NewFrame]]:
+        """Begin a bracket; an older one that was not closed is void."""
+        content, writer = self._content, self._writer
+        note = Note(base, self.head, log_gen=content.log_gen)
+        yield from self._make_room(begin_frame(note, 0, view))
+        log_gen = bracket_gen(writer.next_seq)
+        content.bracket = bracket = Bracket(log_gen, base, writer.header.number)
+        after = writer.next_seq - 1, writer.prev_local
+        place = writer.header.number, writer.offset
+        bracket.begins_at = LogBase(*place, base.op, base.hash, *after, log_gen + 1)
+        return [begin_frame(note, log_gen, view)]
+
+    def _lay_bracket(
+        self,
+        frames: list[NewFrame],
+        after: BatchId,
+        batches: Sequence[Batch],
+        view: int,
+        commit: NewFrame | None = None,
+    ) -> Steps:
+        bracket = self._content.bracket
+        assert bracket is not None, "staged behind a gap"
+        assert bracket.stretch.head == after, "staged behind a gap"
+        first = len(frames)
+        frames += [batch_frame(batch, bracket.log_gen, view) for batch in batches]
+        if commit is not None:
+            frames.append(commit)
+        places: list[FramePlace] = []
+        yield from self._lay(frames, places)
+        for batch, place in zip(batches, places[first:], strict=False):
+            bracket.stretch.append(identity_of(batch), place)
+
+    # ------------------------------------------------------------ frames and segments
+
+    def _lay(self, frames: list[NewFrame], places: list[FramePlace]) -> Steps:
+        """Write frames; `places` tells where each of them lies."""
+        writer = self._writer
+        while (start := len(places)) < len(frames):
+            count, size_bytes = writer.take(frames, start)
+            if not count:
+                yield from self._make_room(frames[start])
+                continue
+            file, offset = writer.file, writer.offset
+            buffer = self._device.buffer(size_bytes)
+            places += writer.encode(buffer, frames[start : start + count])
+            if offset < writer.due_offset <= writer.offset:
+                self.on_segment_due()
+            yield file, offset, buffer
+
+    def _make_room(self, frame: NewFrame) -> Steps:
+        """Enter the next segment if a frame does not fit this one."""
+        writer = self._writer
+        while not writer.has_room(frame.size_bytes):
+            if not writer.is_prepared:
+                if writer.is_preparing or not self._prepare_here():
+                    yield None
+            else:
+                yield from self._note_segment()
+                writer.roll()
+                self._headers[writer.header.number] = writer.header
+                after = writer.next_seq - 1, writer.prev_local
+                batch = BatchId(frame.op, frame.body_hash)
+                segment, content = writer.header.number, self._content
+                enter_segment(content, segment, after, frame.kind, batch, frame.log_gen, frame.body)
+
+    def _prepare_here(self) -> bool:
+        """Make the next segment here and now; False without a descriptor for it."""
+        preparation = self.plan_ahead(is_needed=True)
+        assert preparation is not None
+        try:
+            self.carry_out(preparation)
+        except NotBegun:
+            self._writer.abandon(preparation)
+            return False
+        self._writer.adopt(preparation)
+        return True
+
+    def adopt(self, preparation: Preparation, error: BaseException | None = None) -> None:
+        """Take the segment that `carry_out` made, or learn how that failed.
+
+        Without space or a descriptor the log goes on with what it has until it needs more.
+        """
+        if error is None:
+            self._writer.adopt(preparation)
+            if self.failed is None:
+                self._waiting.append((self._note_segment(), nobody_waits))
+        else:
+            self._writer.abandon(preparation)
+            if not isinstance(error, NotBegun | StorageFull):
+                self.fail(error)
+        self._turn()
+
+    def _note_segment(self) -> Steps:
+        """Enter a segment in the superblock before its first frame: it is missed from then on."""
+        superblock, number = self.superblock, self._writer.header.number + 1
+        if self._writer.is_prepared and superblock.segment_max < number:
+            yield from self._save(msgspec.structs.replace(superblock, segment_max=number))
+
+
+def _in_epoch(superblock: Superblock, table: Table) -> Superblock:
+    """Return the superblock with another table of members."""
+    there = {one.incarnation for one in table.members}
+    is_member = superblock.incarnation in there
+    dropped = tuple(one for one in superblock.members if one.incarnation not in there)
+    own = () if superblock.own is None else (superblock.own,)
+    return msgspec.structs.replace(
+        superblock,
+        role=Role.VOTER if is_member else superblock.role,
+        epoch=table.epoch,
+        members=table.members,
+        outside=dropped if is_member else own,
+        epoch_start=table.start,
+        epoch_view=table.view,
+        format_level=table.format_level,
+    )

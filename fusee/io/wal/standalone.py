@@ -1,0 +1,406 @@
+"""The log of one directory: recovery at open, then frames, seals, segments and the superblock.
+
+Belongs to one thread, the owner's. `submit` encodes into memory that the device lends and
+hands it to a `Submitter`, which writes here or on a thread of its own and reports back on
+the owner's. One write is in flight at a time.
+"""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from functools import partial
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.checksum import NO_HASH
+from fusee.base.errors import DirectoryRefused, StorageFull
+from fusee.io.disk.read_ahead import ReadAhead
+from fusee.io.wal.files import (
+    NewGroup,
+    ensure_first_segment,
+    format_directory,
+    header_of,
+    load_spares,
+    load_superblock,
+    retire_segment,
+    save_superblock,
+)
+from fusee.io.wal.log_base import OpenLog
+from fusee.io.wal.recovery_report import Recovered
+from fusee.log.boot import next_boot
+from fusee.log.device import NotBegun
+from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
+from fusee.log.index import read_batches
+from fusee.log.recovery.standalone_scan import LogScan
+from fusee.log.segment import SegmentSizes, segment_name
+from fusee.log.standalone_writer import LogWriter, writer_behind
+from fusee.log.superblock import Checkpoint
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.log.batch import Batch
+    from fusee.log.device import Device, Submitter
+    from fusee.log.segment_writer import Preparation
+    from fusee.log.superblock import LogBase, Stored, Superblock
+
+    Done = Callable[[BaseException | None], None]
+    _Held = tuple[Batch, int, Done]
+
+_BATCH = FrameKind.BATCH
+
+
+class LogTrimmed(LookupError):
+    """The batch asked for lies before the log's base."""
+
+
+class FileLog(OpenLog[LogWriter]):
+    """The open log of one directory. Made by `open`."""
+
+    def __init__(
+        self,
+        device: Device,
+        submitter: Submitter,
+        writer: LogWriter,
+        stored: Stored,
+        kept_bytes: int,
+    ) -> None:
+        super().__init__(device, submitter, writer, stored)
+        self._kept_bytes = kept_bytes
+        self._log_view = stored.superblock.log_view
+        self._held: _Held | None = None
+        self._writing_seq = 0
+        self._on_done: Done = _nobody
+
+    @classmethod
+    def open(
+        cls,
+        device: Device,
+        *,
+        submitter: Submitter,
+        on_batch: Callable[[Batch], None],
+        now_us: int,
+        format_new: NewGroup | None = None,
+        sizes: SegmentSizes | None = None,
+        reads_ahead: bool = False,
+        resumes: bool = False,
+    ) -> Recovered:
+        """Open the directory, handing every batch to `on_batch` in order of op.
+
+        With `resumes` only those from where the run store was last known to have the rest.
+
+        With `reads_ahead` a thread reads while batches are checked and handed over. An empty
+        directory is formatted as `format_new`. Raises `DirectoryRefused` or
+        `AcknowledgedDataLost`; but for repaired superblock copies nothing is changed then.
+        """
+        sizes = sizes or SegmentSizes()
+        loaded = load_superblock(device)
+        if loaded is not None:
+            stored, repaired = loaded
+        elif format_new is not None:
+            stored, repaired = format_directory(device, format_new, now_us=now_us), []
+        else:
+            raise DirectoryRefused(
+                "superblock: there is none; this is not a Fusee directory. Check the path."
+            )
+        is_new = stored.superblock.boot_count == 0
+        ensure_first_segment(device, stored.superblock, sizes)
+        known = stored.superblock
+        if resumes and known.resume is not None and known.resume.op > known.base.op:
+            known = msgspec.structs.replace(known, base=known.resume)
+        with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
+            scan = LogScan(reader.read, device.files(), known)
+            for batch in scan.batches():
+                on_batch(batch)
+        end = scan.confirm(device.read)
+        booted = next_boot(stored.superblock, end, scan.newest_segment)
+        spares = load_spares(device, booted)
+        stored = save_superblock(device, booted, stored)
+        unread = range(booted.base.segment, known.base.segment)
+        found = [header_of(device, segment_name(number), booted) for number in unread]
+        earlier = tuple(header for header in found if header is not None)
+        writer = writer_behind(scan, spares, booted, sizes, earlier)
+        log = cls(device, submitter, writer, stored, sizes.kept_bytes)
+        return Recovered(log, booted, end, booted.ts_us, tuple(repaired), is_new)
+
+    # ------------------------------------------------------------ state
+
+    is_instant = False
+
+    @property
+    def head_op(self) -> int:
+        """Op of the last batch submitted."""
+        return self._writer.head_op
+
+    @property
+    def head_hash(self) -> bytes:
+        """Hash of the last batch submitted."""
+        return self._writer.head_hash
+
+    @property
+    def durable_op(self) -> int:
+        """Highest op up to which everything is durable on this disk."""
+        return self._writer.durable_op
+
+    @property
+    def busy(self) -> bool:
+        """Whether a write is in flight, or waits for the segment that it goes to."""
+        return bool(self._writer.in_flight) or self._held is not None
+
+    @property
+    def wants_seal(self) -> bool:
+        """Whether something is durable that no later frame witnesses yet (S-7)."""
+        return self._writer.wants_seal
+
+    # ------------------------------------------------------------ frames
+
+    def submit(self, batch: Batch, durable_op: int, on_done: Done) -> None:
+        """Start writing the next batch. `durable_op` is what was durable before (S-1).
+
+        A batch that no longer fits waits while somebody makes the next segment, also when there
+        are no descriptors for it now. Raises `StorageFull` if there is no space: nothing was
+        written then, a seal included, and the batch may be submitted again.
+        """
+        if self.failed is not None:
+            self._check_running()
+        writer = self._writer
+        assert not writer.in_flight, "one write in flight"
+        assert self._held is None, "a batch already waits for the next segment"
+        assert batch.op == writer.head_op + 1
+        assert batch.prev == writer.head_hash
+        size_bytes = frame_bytes(len(batch.data))
+        if writer.offset + size_bytes > writer.size_bytes:
+            held = (batch, durable_op, on_done)
+            if writer.is_preparing or not self._is_next_made():
+                self._held = held
+                return
+            if writer.leaves_doubt:
+                self.submit_seal(durable_op, partial(self._covered, held))
+                return
+            writer.roll()
+            assert writer.has_room(size_bytes), "a frame must fit an empty segment"
+        self._write(_BATCH, batch.op, batch.hash, batch.data, size_bytes, durable_op, on_done)
+
+    @property
+    def has_place_for_seal(self) -> bool:
+        """Whether a seal can be written now: it is not worth waiting for a segment."""
+        return self._writer.has_room(SEAL_BYTES) or self._writer.is_prepared
+
+    def submit_seal(self, durable_op: int, on_done: Done) -> bool:
+        """Start writing a seal, which witnesses `durable_op` (S-7); return whether it did.
+
+        Nothing is written where it has no place yet.
+        """
+        self._check_running()
+        assert not self.busy, "one write in flight"
+        if not self.has_place_for_seal:
+            return False
+        writer = self._writer
+        if not writer.has_room(SEAL_BYTES):
+            writer.roll()
+        self._write(FrameKind.SEAL, writer.head_op, NO_HASH, b"", SEAL_BYTES, durable_op, on_done)
+        return True
+
+    def _write(
+        self,
+        kind: int,
+        op: int,
+        body_hash: bytes,
+        body: bytes,
+        size_bytes: int,
+        durable_op: int,
+        on_done: Done,
+    ) -> None:
+        writer = self._writer
+        offset = writer.offset
+        buffer = self._device.buffer(size_bytes)
+        digest = encode_frame_into(
+            buffer,
+            offset,
+            writer.file_key,
+            kind=kind,
+            boot_count=writer.boot_count,
+            local_seq=writer.next_seq,
+            log_gen=writer.log_gen,
+            accept_view=self._log_view,
+            durable_op=durable_op,
+            op=op,
+            prev_local=writer.prev_local,
+            body_hash=body_hash,
+            body=body,
+        )
+        batch_hash = body_hash if kind == _BATCH else None
+        self._writing_seq = writer.begin(digest, size_bytes, durable_op, op, batch_hash)
+        self._on_done = on_done
+        if offset < writer.due_offset <= writer.offset:
+            self.on_segment_due()  # SP-4
+        self._submitter.submit(writer.file, offset, buffer, self._written)
+
+    def _written(self, error: BaseException | None) -> None:
+        if error is not None:
+            self.fail(error)
+        else:
+            self._writer.finish(self._writing_seq)
+        self._on_done(error)
+
+    def _covered(self, held: _Held, error: BaseException | None) -> None:
+        """A seal lies where the log was in doubt: the batch that does not fit there goes on."""
+        if error is None:
+            assert self._writer.is_prepared, "who reports a write cannot be told of a lack of space"
+            self.submit(*held)
+        else:
+            *_, on_done = held
+            on_done(error)
+
+    def _is_next_made(self) -> bool:
+        """Say whether the next segment is there; it is made here and now if nobody did ahead.
+
+        Where it cannot be made now, whoever makes segments ahead goes on trying.
+        """
+        if self._writer.is_prepared:
+            return True
+        try:
+            return self.prepare_ahead(is_needed=True)
+        except NotBegun:
+            return False
+
+    # ------------------------------------------------------------ segments
+
+    def adopt(self, preparation: Preparation, error: BaseException | None = None) -> None:
+        """Take the segment that `carry_out` made, or learn how that failed.
+
+        Without space nothing was written, so the log goes on with what it has; a batch that
+        waits for the segment fails. Without a descriptor the batch waits for another attempt.
+        """
+        if error is None:
+            error = self._note_segment(preparation)
+        else:
+            self._writer.abandon(preparation)
+            if isinstance(error, NotBegun) and self.failed is None:
+                return
+        held, self._held = self._held, None
+        if error is not None and (held is not None or not isinstance(error, StorageFull)):
+            self.fail(error)
+        if held is None:
+            return
+        if self.failed is not None:
+            *_, on_done = held
+            on_done(self.failed)
+        else:
+            self.submit(*held)
+
+    def _note_segment(self, preparation: Preparation) -> BaseException | None:
+        """Enter a segment in the superblock before its first frame; return why that failed.
+
+        A segment file that is deleted later is missed at open by this entry.
+        """
+        number = preparation.header.number
+        self._writer.adopt(preparation)
+        if self.failed is None:
+            try:
+                self.save_superblock(msgspec.structs.replace(self.superblock, segment_max=number))
+            except BaseException as error:
+                return error  # save_superblock has failed the log
+        return self.failed
+
+    def prepare_ahead(self, *, is_needed: bool = False) -> bool:
+        """Make the next segment here if it is due; say whether one was made."""
+        preparation = self.plan_ahead(is_needed=is_needed)
+        if preparation is None:
+            return False
+        try:
+            self.carry_out(preparation)
+        except BaseException as error:
+            self.adopt(preparation, error)
+            raise
+        self.adopt(preparation)
+        if self.failed is not None:
+            raise self.failed
+        return True
+
+    def trim(
+        self, before_op: int, checkpoint: Checkpoint | None = None, *, kept_bytes: int = 0
+    ) -> int:
+        """Let go of segments that hold only batches below `before_op`; return how many.
+
+        The newest `kept_bytes` of the log stay all the same.
+        The base is saved before a file is touched, together with the checkpoint that allows it.
+        """
+        self._check_running()
+        superblock = self.superblock
+        if checkpoint is not None:
+            superblock = msgspec.structs.replace(superblock, checkpoint=checkpoint)
+        trim = self._writer.plan_trim(before_op, kept_bytes, superblock.halfway)
+        if trim is None:
+            return 0
+        assert trim.base.op <= superblock.checkpoint.op, "the base never passes the checkpoint"
+        self.save_superblock(msgspec.structs.replace(superblock, base=trim.base))
+        try:
+            for header in trim.headers:
+                retire_segment(self._device, header.number)
+        except BaseException as error:
+            self.fail(error)
+            raise
+        self._writer.trim(trim)
+        return len(trim.headers)
+
+    @property
+    def begin(self) -> LogBase:
+        """Where the part of the log begins that this process knows of."""
+        return self._writer.starts[0].base
+
+    def settle(self, op: int, batch_hash: bytes) -> None:
+        """The run store has everything up to a batch, durably: the log need not keep it (RS-5).
+
+        The next opening reads from the segment behind it (RS-12).
+        """
+        self._check_running()
+        covered = self._writer.plan_trim(op + 1)
+        if covered is None or covered.base == self.superblock.resume:
+            return
+        self.save_superblock(self.superblock.settled(covered.base, Checkpoint(op, batch_hash)))
+        self.trim(op + 1, kept_bytes=self._kept_bytes)
+
+    # ------------------------------------------------------------ reading, promises
+
+    def read(self, from_op: int, bytes_max: int) -> list[Batch]:
+        """Return durable batches from `from_op` on: up to `bytes_max`, but at least one.
+
+        Empty if there is none yet. Raises `LogTrimmed` below the base of the log, OSError where
+        the disk cannot be read now, and `AcknowledgedDataLost` where it can be and holds
+        something else. The log goes on: what it writes does not depend on what was read.
+        """
+        durable_op = self._writer.durable_op
+        if from_op > durable_op:
+            return []
+        mark = self._writer.index.find(from_op)
+        if mark is None:
+            raise LogTrimmed(f"batch {from_op} is before the log's base")
+        return read_batches(
+            self._device.read,
+            self._writer.starts,
+            mark,
+            self.superblock,
+            from_op=from_op,
+            to_op=durable_op,
+            bytes_max=bytes_max,
+        )
+
+    def save_superblock(self, superblock: Superblock) -> None:
+        """Make new promises durable; return when enough copies read back as written."""
+        self._check_running()
+        before = self.superblock
+        assert superblock.boot_count == before.boot_count
+        assert superblock.seq_floor == before.seq_floor
+        assert superblock.view >= max(before.view, superblock.log_view)
+        try:
+            self._stored = save_superblock(self._device, superblock, self._stored)
+        except BaseException as error:
+            self.fail(error)
+            raise
+        self._log_view = superblock.log_view
+
+
+def _nobody(error: BaseException | None) -> None:
+    raise AssertionError("a write has ended that nobody began")

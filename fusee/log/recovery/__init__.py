@@ -1,0 +1,1 @@
+"""Scan a log when it is opened, and classify any damage."""

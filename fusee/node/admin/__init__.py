@@ -1,0 +1,1 @@
+"""Handle operators' requests on the node's thread."""

@@ -1,0 +1,281 @@
+"""A replica that belongs to no group yet: it listens, says so, and waits to be founded.
+
+    founded = await await_founding(device, me, surroundings, host, port, tls)
+
+Nothing is formatted before `fusee cluster init` has reached every replica: each is reserved
+first, durably, and only then does any of them get the table of members. So a founding that was
+cut off is finished by the same command, or undone while nobody has the table (F-1, F-2).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.errors import DirectoryRefused, EngineError
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from fusee.io.net.peers import Peers
+from fusee.io.wal.bootstrap import Founded as GroupFounded
+from fusee.io.wal.bootstrap import found_group, new_learner
+from fusee.io.wal.files import check_blank, format_directory, load_superblock
+from fusee.io.wal.reservation import Reservation, found_member, load_reservation, save_reservation
+from fusee.log.superblock import Checkpoint
+from fusee.wire.admin_messages import (
+    Answer,
+    AskStanding,
+    Found,
+    Founded,
+    Learn,
+    No,
+    NoReason,
+    Question,
+    Release,
+    Released,
+    Reserve,
+    Reserved,
+    Standing,
+    Status,
+)
+from fusee.wire.hello import TEXT_MAX, Self
+from fusee.wire.member_table import has_room, is_table
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.io.host.environment import Surroundings
+    from fusee.io.net.tls import Tls
+    from fusee.log.device import Device
+    from fusee.log.superblock import Superblock
+    from fusee.vr.messages import AnyMessage
+
+
+class Naming(msgspec.Struct, frozen=True):
+    """What the application's code says of this replica."""
+
+    cluster: str
+    name: str
+    address: str
+    """Where the others find it."""
+    version: str
+    replicas: tuple[str, ...] = ()
+    """Where all of them are to be, this one among them."""
+
+
+class BlankNode:
+    """Answers operators on behalf of a directory that is of no group.
+
+    It is empty, or that of an engine that ran alone: the latter can only be slot 0 of a group
+    that keeps its id and begins with its log. Implements `fusee.io.net.admin_connection.Desk`.
+    """
+
+    def __init__(
+        self,
+        device: Device,
+        me: Naming,
+        surroundings: Surroundings,
+        checkpoint: Callable[[], Checkpoint] = Checkpoint,
+    ) -> None:
+        """`checkpoint` returns what a group on this log begins with (F-4).
+
+        Raises `DirectoryRefused` if the directory is a member's, or damaged.
+        """
+        self.founded: asyncio.Future[Superblock] = asyncio.get_running_loop().create_future()
+        """Done once the directory is a member's; failed if its disk is."""
+        self._device = device
+        self._me = me
+        self._surroundings = surroundings
+        self._checkpoint = checkpoint
+        loaded = load_superblock(device)
+        alone = loaded[0].superblock if loaded is not None else None
+        if alone is not None and alone.is_of_group:
+            raise DirectoryRefused("superblock: this directory belongs to a group already")
+        if alone is None:
+            check_blank(device)
+        self._has_log = alone is not None
+        self._format_level = INITIAL_LEVEL if alone is None else alone.format_level
+        self._reserved = (
+            load_reservation(device)
+            if alone is None
+            else Reservation(alone.group_id, 0, alone.incarnation)
+        )
+
+    async def answer(self, question: Question) -> Answer:
+        """Answer one question."""
+        if self.founded.done():
+            return No(NoReason.NOT_BLANK, f"{self._me.name} joins its group just now")
+        try:
+            match question:
+                case AskStanding():
+                    return self._standing()
+                case Reserve():
+                    return self._reserve(question)
+                case Found() | Learn() if question.format_level > NEWEST_LEVEL:
+                    text = f"{self._me.name} does not read format level {question.format_level}"
+                    return No(NoReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it")
+                case Found():
+                    return self._found(question)
+                case Learn():
+                    return self._learn(question)
+                case Release():
+                    return self._release(question)
+                case _:
+                    return No(NoReason.NOT_LEADING, f"{self._me.name} belongs to no group yet")
+        except EngineError as error:  # Nothing was changed.
+            return No(NoReason.FAILED, f"{self._me.name}: {error}"[:TEXT_MAX])
+        except OSError as error:
+            # Nobody knows what the disk holds (S-8): only a new process may look.
+            self.founded.set_exception(error)
+            return No(NoReason.FAILED, f"the disk of {self._me.name} failed: {error}")
+
+    def _standing(self) -> Standing:
+        me, reserved = self._me, self._reserved
+        standing = Standing(
+            cluster=me.cluster,
+            name=me.name,
+            address=me.address,
+            version=me.version,
+            status=Status.BLANK,
+            at_us=self._surroundings.clock.wall_us(),
+            named=me.replicas,
+            readable_level=NEWEST_LEVEL,
+            format_level=self._format_level,
+        )
+        if reserved is None:
+            return standing
+        return msgspec.structs.replace(
+            standing,
+            group_id=reserved.group_id,
+            slot=reserved.slot,
+            incarnation=reserved.incarnation,
+            has_log=self._has_log,
+        )
+
+    def _reserve(self, asked: Reserve) -> Reserved | No:
+        """Keep the directory for a slot. The same question again has the same answer (F-1)."""
+        reserved = self._reserved
+        if reserved is None:
+            incarnation = self._surroundings.entropy(16)
+            reserved = Reservation(asked.group_id, asked.slot, incarnation)
+            save_reservation(self._device, reserved)
+            self._reserved = reserved
+        elif (reserved.group_id, reserved.slot) != (asked.group_id, asked.slot):
+            return self._no_other(reserved)
+        return Reserved(reserved.incarnation)
+
+    def _found(self, asked: Found) -> Founded | No:
+        """Become a member, if the table has this directory where it was reserved (F-2)."""
+        name, reserved = self._me.name, self._reserved
+        if reserved is None:
+            return No(NoReason.NOT_RESERVED, f"{name} was not reserved for this group")
+        if reserved.group_id != asked.group_id:
+            return self._no_other(reserved)
+        if (
+            not is_table(asked.members)
+            or reserved.slot >= len(asked.members)
+            or asked.members[reserved.slot].incarnation != reserved.incarnation
+        ):
+            return No(NoReason.BAD_TABLE, f"the table of members does not have {name} in its slot")
+        if self._has_log:
+            founded = found_group(
+                self._device, asked.members, self._checkpoint(), asked.format_level
+            )
+        else:
+            founded = GroupFounded(
+                asked.group_id, asked.head, asked.shard_count, asked.format_level
+            )
+            found_member(self._device, reserved, founded, asked.members)
+        self._end()
+        return Founded(founded.head, founded.shard_count)
+
+    def _learn(self, asked: Learn) -> Founded | No:
+        """Become a learner of a group that goes on (M-8); it will say when this is a member."""
+        name, reserved, own = self._me.name, self._reserved, asked.own
+        if reserved is None or self._has_log:
+            return No(NoReason.NOT_RESERVED, f"{name} was not reserved for this group")
+        if (reserved.group_id, reserved.slot) != (asked.group_id, own.slot):
+            return self._no_other(reserved)
+        if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
+            return No(NoReason.BAD_TABLE, f"{name} does not fit into the table of members")
+        if any(one.incarnation == own.incarnation for one in asked.members):
+            return No(
+                NoReason.BAD_TABLE,
+                f"{name} is in the table of members already. If an init was cut off, fusee cluster"
+                " init finishes it. Else start it on a directory that is quite empty",
+            )
+        group = GroupFounded(
+            asked.group_id, shard_count=asked.shard_count, format_level=asked.format_level
+        )
+        new = new_learner(group, asked.epoch, asked.members, own)
+        format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
+        save_reservation(self._device, None)
+        self._end()
+        return Founded()
+
+    def _end(self) -> None:
+        """The directory is of a group."""
+        loaded = load_superblock(self._device)
+        assert loaded is not None, "it was written just now"
+        self.founded.set_result(loaded[0].superblock)
+
+    def _release(self, asked: Release) -> Released | No:
+        reserved = self._reserved
+        if reserved is not None:
+            if reserved.group_id != asked.group_id:
+                return self._no_other(reserved)
+            if not self._has_log:
+                save_reservation(self._device, None)
+                self._reserved = None
+        return Released()
+
+    def _no_other(self, reserved: Reservation) -> No:
+        return No(
+            NoReason.RESERVED,
+            f"{self._me.name} is reserved for slot {reserved.slot} of group"
+            f" {reserved.group_id.hex()}",
+        )
+
+
+class _NoGroup:
+    """Hears no message, since no replica is let in. Implements `fusee.io.net.peers.PeersOwner`."""
+
+    def on_message(self, slot: int, message: AnyMessage) -> None:
+        raise AssertionError("a blank replica has let another one in")
+
+    def on_connected(self, slot: int) -> None:
+        raise AssertionError("a blank replica has let another one in")
+
+    def on_disconnected(self, slot: int) -> None:
+        raise AssertionError("a blank replica had let another one in")
+
+    def on_failure(self, error: BaseException) -> None:
+        raise error
+
+
+async def await_founding(
+    device: Device,
+    me: Naming,
+    surroundings: Surroundings,
+    host: str,
+    port: int,
+    tls: Tls | None = None,
+    *,
+    on_waiting: Callable[[], None],
+    checkpoint: Callable[[], Checkpoint] = Checkpoint,
+) -> Superblock:
+    """Listen until the directory is a member's, and return its superblock.
+
+    `on_waiting` is called once operators can reach the replica. The listener is closed in the
+    end, so that the member's own can take its place. Raises OSError where the address cannot be
+    had or the disk fails, and `DirectoryRefused`.
+    """
+    blank = BlankNode(device, me, surroundings, checkpoint)
+    nobody = Self(me.cluster, 0, bytes(16), me.version)
+    peers = Peers(nobody, _NoGroup(), surroundings.random, tls, desk=blank)
+    try:
+        await peers.listen(host, port)
+        on_waiting()
+        return await blank.founded
+    finally:
+        await peers.close()

@@ -1,0 +1,245 @@
+"""Answers operators on behalf of a member of a group, on the node's own thread.
+
+What is asked about a view that is over by now is refused: the operator decided on another
+state of the group than this one (AD-5).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.node.admin.reconfig import MemberChanges
+from fusee.node.admin.request_bridge import RequestBridge
+from fusee.vr import log_selection
+from fusee.wire.admin_messages import (
+    Answer,
+    AskHistory,
+    AskStanding,
+    Begun,
+    Drain,
+    Found,
+    Founded,
+    GiveUp,
+    Grow,
+    HandOver,
+    History,
+    Learn,
+    LeaveView,
+    No,
+    NoReason,
+    Opinion,
+    PeerStanding,
+    Question,
+    RaiseLevel,
+    Replace,
+    Reserve,
+    Reserved,
+    RunsRequest,
+    Standing,
+    Undecided,
+    ViewBegun,
+)
+
+if TYPE_CHECKING:
+    from fusee.log.superblock import Member, Origin
+    from fusee.node.admin.handover import HandoverLine
+    from fusee.node.group_node import GroupNode
+    from fusee.vr.state import ReplicaState
+    from fusee.vr.status import PeerStatus
+    from fusee.wire.hello import Self
+
+
+class MemberDesk:
+    """Implements `fusee.io.net.admin_connection.Desk`."""
+
+    def __init__(self, me: Self, node: GroupNode, handovers: HandoverLine) -> None:
+        self.requests = RequestBridge()
+        self._me = me
+        self._node = node
+        self._handovers = handovers
+        self._changes = MemberChanges(me, node)
+
+    async def answer(self, question: Question) -> Answer:
+        """Answer one question."""
+        match question:
+            case AskStanding():
+                return self._standing()
+            case AskHistory():
+                return self._history()
+            case RunsRequest():
+                return await self.requests.answer(question.body)
+            case HandOver():
+                return await self._hand_over(question)
+            case Drain():
+                return self._drain(question)
+            case LeaveView():
+                return self._leave_view(question)
+            case Replace() | Grow():
+                return await self._changes.carry_out(question)
+            case RaiseLevel():
+                return await self._changes.raise_level(question)
+            case GiveUp():
+                return self._give_up(question)
+            case Reserve() if self._is_founded_as(question.group_id, question.slot):
+                return Reserved(self._me.incarnation)
+            case Found() if question.members == self._members:
+                return Founded(self._node.replica.state.tail.head)
+            case Learn() if question.own == self._me.own:
+                return Founded()
+            case _:
+                text = f"{self._name} belongs to group {self._me.group_id.hex()} already"
+                return No(NoReason.NOT_BLANK, text)
+
+    @property
+    def _name(self) -> str:
+        return self._me.own.name if self._me.own is not None else f"slot {self._me.slot}"
+
+    @property
+    def _members(self) -> tuple[Member, ...]:
+        return self._node.replica.state.table.members
+
+    def _is_founded_as(self, group_id: bytes, slot: int) -> bool:
+        """Whether a founding that was cut off had come so far here (F-1)."""
+        return (self._me.group_id, self._me.slot) == (group_id, slot)
+
+    def _standing(self) -> Standing:
+        me, status = self._me, self._node.watched.status()
+        return Standing(
+            cluster=me.cluster,
+            name=self._name,
+            address=me.own.address if me.own is not None else "",
+            version=me.version,
+            status=status.condition,
+            at_us=status.at_us,
+            incarnation=me.incarnation,
+            group_id=me.group_id,
+            slot=me.slot,
+            epoch=status.epoch,
+            members=self._members,
+            view=status.view,
+            log_view=status.log_view,
+            view_since_us=status.view_since_us,
+            is_leading=status.is_leading,
+            is_abdicated=status.is_abdicated,
+            is_repairing=status.is_repairing,
+            head_op=status.head_op,
+            durable_op=status.durable_op,
+            commit_op=status.commit_op,
+            is_drained=status.is_drained,
+            undecided=_undecided(self._node.replica.state),
+            peers=tuple(_peer(peer, status.head_op) for peer in status.peers),
+            stopped=status.stopped[:400],
+            coming=self._node.watched.coming,
+            learners=tuple(_peer(one, status.head_op) for one in status.learners),
+            clock_ms=_whole(status.clock_ms),
+            is_full=status.is_full,
+            repaired=status.repaired,
+            repaired_at_us=status.repaired_at_us,
+            is_disputed=status.is_disputed,
+            is_store_stuck=status.is_store_stuck,
+            refused=status.refused,
+            silence_ms=round(status.silence_ms),
+            quorum_ms=round(status.quorum_ms),
+            backoff_ms=round(status.backoff_ms),
+            readable_level=self._node.replica.state.readable_level,
+            format_level=status.format_level,
+        )
+
+    def _history(self) -> History:
+        origin = self._me.origin
+        views = [] if origin is None else [_copied(origin, self._me.slot)]
+        views += [
+            ViewBegun(
+                one.view,
+                one.primary,
+                one.at_us,
+                one.cause,
+                round(one.took_ms),
+                one.views_failed,
+                one.by,
+            )
+            for one in self._node.watched.history
+        ]
+        return History(tuple(views))
+
+    async def _hand_over(self, asked: HandOver) -> Begun | No:
+        refused = self._refused(asked)
+        if refused is not None:
+            return refused
+        if not self._node.watched.status().is_leading:
+            return No(NoReason.NOT_LEADING, f"{self._name} does not lead view {asked.view}")
+        if asked.to >= len(self._members) or asked.to == self._me.slot:
+            return No(NoReason.NOT_LEADING, f"slot {asked.to} is no other replica")
+        self._node.watched.asked_by = asked.by
+        return await self._handovers.begin(asked.to, asked.grace_ms / 1000)
+
+    def _drain(self, asked: Drain) -> Begun | No:
+        if asked.group_id != self._me.group_id:
+            return No(NoReason.OTHER_GROUP, f"{self._name} is not of this group")
+        self._node.watched.is_drained = asked.is_drained
+        return Begun()
+
+    def _leave_view(self, asked: LeaveView) -> Begun | No:
+        refused = self._refused(asked)
+        if refused is not None:
+            return refused
+        if self._node.watched.status().primary == self._me.slot:
+            return No(NoReason.LEADING, f"{self._name} is the primary of view {asked.view} itself")
+        self._node.watched.asked_by = asked.by
+        self._node.leave_view(asked.view)
+        return Begun()
+
+    def _give_up(self, asked: GiveUp) -> Begun | No:
+        if asked.group_id != self._me.group_id:
+            return self._no_group()
+        if not self._node.replica.give_up(log_selection.Undecided(asked.op, asked.hash)):
+            return No(NoReason.NOT_OPEN, f"{self._name} is in no view change: look again")
+        self._node.watched.asked_by = asked.by
+        self._node.watched.note_decision()
+        return Begun()
+
+    def _no_group(self) -> No:
+        return No(NoReason.OTHER_GROUP, f"{self._name} is not of this group")
+
+    def _refused(self, asked: HandOver | LeaveView) -> No | None:
+        """Refuse what was decided for another group or another view."""
+        view = self._node.watched.status().view
+        if asked.group_id != self._me.group_id:
+            return self._no_group()
+        if asked.view != view:
+            text = f"{self._name} is in view {view} by now, not in {asked.view}: look again"
+            return No(NoReason.OTHER_VIEW, text)
+        return None
+
+
+def _undecided(state: ReplicaState) -> Undecided | None:
+    found = state.undecided
+    if found is None:
+        return None
+    opinions = [Opinion(slot, said) for slot, said in state.opinions.items()]
+    return Undecided(found.op, found.hash, tuple(opinions), state.unknown_op_max)
+
+
+def _copied(origin: Origin, slot: int) -> ViewBegun:
+    """Return the oldest thing to tell of a log that came from another group, before any view."""
+    return ViewBegun(0, slot, origin.at_us, origin.cause, 0)
+
+
+def _peer(peer: PeerStatus, head_op: int) -> PeerStanding:
+    is_known = peer.has_acked(head_op)
+    return PeerStanding(
+        slot=peer.slot,
+        is_connected=peer.is_connected,
+        heard_ms=_whole(peer.heard_ms),
+        durable_op=peer.acked_op if is_known else None,
+        lag_ops=peer.lag if is_known else None,
+        lag_bytes=peer.lag_bytes if is_known else None,
+        lag_ms=_whole(peer.lag_ms) if is_known else None,
+        fault=peer.fault[:400],
+        clock_ms=_whole(peer.clock_ms),
+        echo_ms=_whole(peer.echo_ms),
+    )
+
+
+def _whole(number: float | None) -> int | None:
+    return None if number is None else round(number)

@@ -1,0 +1,105 @@
+"""An operator's handover on its way through the engine, which may have functions running.
+
+    node's thread                          application's loop
+    desk ── begin ──> HandoverLine ──────> engine: ends functions, hands over
+         <── Begun ──             <─────── what was cut off
+
+The engine has the grace and a little more. If it does not answer, its loop hangs, and the node
+hands over without it (HO-4).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
+from fusee.base.logging import logger
+from fusee.wire.admin_messages import Begun, CutOff
+
+if TYPE_CHECKING:
+    from fusee.io.host.wakeup import Wake
+    from fusee.node.group_node import GroupNode
+
+LOGGER = logger("fusee")
+Tell = Callable[[tuple[CutOff, ...]], None]
+"""Takes the functions that were cut off; from any thread."""
+OnAsked = Callable[[int, float, Tell], None]
+"""Gets who is to lead, how many seconds functions may take to end, and whom to tell."""
+
+
+class HandoverLine:
+    """Between one node and its engine. One handover of a view is under way at a time."""
+
+    def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake) -> None:
+        self._node = node
+        self._wake_engine = wake_engine
+        self._wake_node = wake_node
+        self._on_asked: OnAsked = _nothing_runs
+        self._going: dict[int, asyncio.Task[Begun]] = {}
+        """By the view that each is to end; one may outlast that by its grace (HO-5)."""
+
+    def listen(self, on_asked: OnAsked) -> None:
+        """Say who is asked, on the engine's thread."""
+        self._on_asked = on_asked
+
+    # ------------------------------------------------------------ the node's thread
+
+    async def begin(self, slot: int, grace_s: float) -> Begun:
+        """Hand over, or join the handover that is under way; return once it has begun."""
+        going = self._going.get(self._node.replica.state.view) or self._start(slot, grace_s)
+        # An operator who hangs up does not end what has begun.
+        return await asyncio.shield(going)
+
+    def look(self) -> None:
+        """Hand over where another replica is fitter to lead (GN-10); for every tick."""
+        if self._node.replica.state.view in self._going:
+            return
+        slot = self._node.passing.fitter()
+        if slot is not None:
+            LOGGER.warning(
+                "%s; replica %s is to lead",
+                self._node.passing.burden,
+                self._node.replica.state.table.members[slot].name,
+            )
+            self._start(slot, HANDOVER_GRACE_S)
+
+    async def close(self) -> None:
+        """The node ends."""
+        for going in list(self._going.values()):
+            going.cancel()
+            await asyncio.wait((going,))
+
+    def _start(self, slot: int, grace_s: float) -> asyncio.Task[Begun]:
+        view = self._node.replica.state.view
+        going = self._going[view] = asyncio.create_task(self._hand_over(view, slot, grace_s))
+        going.add_done_callback(lambda _: self._going.pop(view))
+        return going
+
+    async def _hand_over(self, view: int, slot: int, grace_s: float) -> Begun:
+        told: asyncio.Future[tuple[CutOff, ...]] = asyncio.get_running_loop().create_future()
+
+        def tell(cut_off: tuple[CutOff, ...]) -> None:
+            self._wake_node(partial(_take, told, cut_off))
+
+        self._wake_engine(partial(self._on_asked, slot, grace_s, tell))
+        await asyncio.wait((told,), timeout=grace_s + HANDOVER_SETTLE_S)
+        if self._node.replica.state.view == view:
+            self._node.hand_over(slot)
+        if told.done():
+            return Begun(told.result())
+        return Begun(
+            note="its application did not answer in time: functions that run there run again"
+        )
+
+
+def _take(told: asyncio.Future[tuple[CutOff, ...]], cut_off: tuple[CutOff, ...]) -> None:
+    if not told.done():
+        told.set_result(cut_off)
+
+
+def _nothing_runs(slot: int, grace_s: float, tell: Tell) -> None:
+    """No engine listens yet."""
+    tell(())

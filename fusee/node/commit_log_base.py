@@ -1,0 +1,129 @@
+"""What an engine's log does by itself, in a group of one and of five: time, pressure, tickets."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BYTES_MAX
+from fusee.engine.commit_log import Pressure, Stopped
+from fusee.node.clock_jumps import JUMP_US, ClockJumps
+from fusee.vr.tickets import Tickets
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from fusee.base.clock import Clock
+    from fusee.base.ids import ShardId, Ticket
+
+
+class EngineLog:
+    """The part of `engine.commitlog.CommitLog` that asks nobody else."""
+
+    def __init__(self, clock: Clock, ts_us: int) -> None:
+        self.stopped: Stopped | None = None
+        self.pressure = Pressure.NONE
+        self.is_full = False
+        self.format_level: int = NEWEST_LEVEL
+        """See `CommitLog.format_level`."""
+        self._is_slowed = False
+        self.recent_us: int = ts_us
+        self.batches_written: int = 0
+        """Grows with each flush."""
+        self.bytes_flushed: int = 0
+        """How many bytes all flushes have carried."""
+        self._use(Tickets())
+        self._bytes_arrived = 0
+        self._clock = clock
+        self._jumps = ClockJumps(clock)
+        self._slowed_us: int = 0
+        self._slowed_from_us: int = 0
+        self._slowed_from_ns: int = 0
+        self._on_commit: Callable[[Ticket], None] = _nobody_listens
+        self._on_stop: Callable[[Stopped], None] = _nobody_listens
+        self._on_room: Callable[[], None] = _nothing
+
+    def _use(self, tickets: Tickets) -> None:
+        self.tickets = tickets
+        self.append = tickets.append
+        """Append one group; see `CommitLog.append`. The tickets' own method: one call a turn."""
+
+    def listen(
+        self,
+        on_commit: Callable[[Ticket], None],
+        on_room: Callable[[], None],
+        on_stop: Callable[[Stopped], None],
+    ) -> None:
+        """Say who hears of commits, of a write that may follow one in flight, and of the end."""
+        self._on_commit = on_commit
+        self._on_room = on_room
+        self._on_stop = on_stop
+
+    @property
+    def appended(self) -> Ticket:
+        """The last ticket given out."""
+        return self.tickets.appended
+
+    @property
+    def committed(self) -> Ticket:
+        """Everything at or below this ticket survives."""
+        return self.tickets.committed
+
+    @property
+    def uncommitted(self) -> bool:
+        """Whether something appended is not committed yet."""
+        return self.tickets.committed < self.tickets.appended
+
+    def append_together(self, groups: Sequence[tuple[ShardId, bytes]]) -> Ticket:
+        """Append groups of several shards under one ticket."""
+        return self.tickets.append_together(groups)
+
+    def slow(self, is_slowed: bool) -> None:
+        """Let new work wait, or no more: the run store has fallen behind (RS-10), or caught up."""
+        self._is_slowed = is_slowed
+        self.weigh()
+        self._on_room()
+
+    def weigh(self, arrived_bytes: int = 0) -> None:
+        """Judge anew how much work is taken; see `CommitLog.weigh`."""
+        self._bytes_arrived += arrived_bytes
+        uncommitted = self.tickets.bytes_uncommitted
+        weight = uncommitted + self._bytes_arrived
+        self.is_full = uncommitted > STOP_STEPS_BYTES
+        if weight <= WINDOW_BYTES_MAX and not self._is_slowed:
+            self.pressure = Pressure.NONE
+        elif weight <= STOP_STEPS_BYTES:
+            self.pressure = Pressure.NO_NEW_WORK
+        else:
+            self.pressure = Pressure.STOP_STEPS
+
+    def now_us(self) -> int:
+        """Group time: the wall clock, or the slowed time where that is behind what was recorded."""
+        now_us = self._clock.wall_us()
+        if self._jumps.is_ahead or now_us - self.recent_us > JUMP_US:
+            now_us = self._jumps.judge(now_us)
+        if now_us > self.recent_us:
+            self.recent_us = now_us
+            return now_us
+        return self._slowed_time_us()
+
+    def _slowed_time_us(self) -> int:
+        """Go on from what was recorded, slower than the wall clock, which so catches up.
+
+        Held flat instead, one clock that ran an hour ahead and was corrected would stop every
+        sleep, timeout and retry for an hour.
+        """
+        now_ns = self._clock.monotonic_ns()
+        if self.recent_us != self._slowed_us:
+            self._slowed_from_us, self._slowed_from_ns = self.recent_us, now_ns
+        passed_us = (now_ns - self._slowed_from_ns) * 15 // 16_000
+        self._slowed_us = self.recent_us = self._slowed_from_us + passed_us
+        return self.recent_us
+
+
+def _nothing() -> None:
+    """Nobody waits for room."""
+
+
+def _nobody_listens(_: object) -> None:
+    raise AssertionError("a node speaks before its engine listens")

@@ -1,0 +1,55 @@
+"""Reading the log of a member again and again, for damage that nobody would meet (H-5)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.base.logging import logger
+from fusee.vr.ready import Ready
+
+if TYPE_CHECKING:
+    from fusee.log.superblock import BatchId
+    from fusee.node.group_storage import GroupStorage
+    from fusee.vr.replica import Replica
+
+LOGGER = logger("fusee.node")
+LOOK_NS: Final = 1_000_000_000
+"""So often some of the log is read: 4 GiB, the longest log, within a day."""
+
+
+class Scrubbing:
+    """Reads 128 KiB of one log each second."""
+
+    def __init__(self, storage: GroupStorage, replica: Replica) -> None:
+        self._storage = storage
+        self._replica = replica
+        self._next_op = 0
+        self.due_ns = 0
+        self._is_told = False
+
+    def look(self, now_ns: int) -> Ready:
+        """Read on if it is time."""
+        if now_ns < self.due_ns:
+            return Ready()
+        self.due_ns = now_ns + LOOK_NS
+        self._next_op, lost = self._storage.look_through(self._next_op)
+        self._is_told = self._is_told and lost is not None
+        return self._mend(lost, now_ns)
+
+    def look_at(self, op: int, now_ns: int) -> Ready:
+        """The engine waits for a batch, and the disk does not give it."""
+        if op <= self._replica.state.checkpoints.own.op:
+            return Ready()  # The log has let go of it: the engine gets another store.
+        return self._mend(self._storage.look_through(op)[1], now_ns)
+
+    def _mend(self, lost: BatchId | None, now_ns: int) -> Ready:
+        if lost is None:
+            return Ready()
+        if not self._is_told:
+            self._is_told = True
+            LOGGER.warning(
+                "batch %d of the log, and perhaps others, can be read no more: its disk has damage."
+                " They are written again as soon as memory or another replica has them",
+                lost.op,
+            )
+        return self._replica.on_lost(lost, now_ns)

@@ -1,0 +1,280 @@
+"""What operators see of a node: how its group stands, and which views it has had.
+
+    inputs -> look(cause) -> history
+                     any thread -> status
+
+`status` may be asked from any thread, also while the node's own thread hangs on its disk,
+which is when operators ask. It reads numbers one by one, so two of them may be an input apart.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from fusee.base.limits import VIEW_CHANGES_KEPT_MAX
+from fusee.base.logging import logger
+from fusee.vr import backoff
+from fusee.vr.clocks import ahead_us
+from fusee.vr.exit_view import asks
+from fusee.vr.reconfig.members import GUESTS_FROM
+from fusee.vr.repair import is_missing
+from fusee.vr.state import ReplicaStatus
+from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
+
+if TYPE_CHECKING:
+    from fusee.base.clock import Clock
+    from fusee.log.superblock import Member
+    from fusee.vr.reconfig.learners import Wish
+    from fusee.vr.state import ReplicaState
+
+LOGGER = logger("fusee.node")
+MS = 1_000_000
+_ASKED_FOR = Cause.HANDOVER, Cause.OPERATOR, Cause.DECISION
+
+
+class Watched:
+    """Notes of one node, taken on its thread."""
+
+    def __init__(self, state: ReplicaState, clock: Clock) -> None:
+        self.is_leading = False
+        self.is_drained = False
+        """It is about to be stopped, and gives the lead to another member if it gets it."""
+        self.stopped = ""
+        self.connected: set[int] = set()
+        self.refused: dict[str, int] = {}
+        """Counted by whoever has the connections."""
+        self.asked_by = ""
+        """The last operator who wanted another view."""
+        self.heard_ns: dict[int, int] = {}
+        """When a member said anything; the replica's own notes are for its decisions."""
+        self.saved_views: tuple[ViewChange, ...] = ()
+        """The history of earlier processes on this directory."""
+        self.unreported_views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
+        """Views that have begun, and that the node's thread has yet to log and save."""
+        self._state = state
+        self._clock = clock
+        self._views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
+        self._views_begun = dict.fromkeys(Cause, 0)
+        self._begun_view: int = -1
+        self._left_view: int = state.log_view
+        self._left_ns = clock.monotonic_ns()
+        self._why: Cause | None = Cause.STARTED
+        self._repaired, self._repaired_at_us = 0, 0
+        self._began_damaged = is_missing(state)
+        self._disputed_op = 0
+        self._faults = 0
+        """How many members are known to speak no more."""
+
+    def look(self, cause: Cause) -> None:
+        """After an input: note a view that has ended or begun. `cause` is what the input was."""
+        state = self._state
+        if state.repaired != self._repaired:
+            self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
+        if self._began_damaged and not is_missing(state):
+            self._began_damaged = False
+            LOGGER.warning("the damaged batches were repaired, and the log is whole again")
+        if len(state.faults) != self._faults:
+            self._tell_faults()
+        if state.checkpoints.disputed_op != self._disputed_op:
+            self._tell_dispute(state.checkpoints.disputed_op)
+        if state.view == self._begun_view and state.is_normal:
+            self._look_at_doubt(state, cause)
+        elif self._begun_view >= 0 and not state.is_normal:
+            self._left_view, self._begun_view = self._begun_view, -1
+            self._left_ns = self._clock.monotonic_ns()
+            self._why = self._why or cause
+        elif state.is_normal:
+            self._begin(state, cause)
+
+    def _look_at_doubt(self, state: ReplicaState, cause: Cause) -> None:
+        """Note why this member would leave its view: others may follow later, because of that."""
+        if not asks(state, state.slot, self._clock.monotonic_ns()):
+            if self._why is not None:  # Nobody has followed, and the next reason is another one.
+                self._why, self.asked_by = None, ""
+        elif self._why is None:
+            self._why = cause
+
+    def note_decision(self) -> None:
+        """An operator has said where the log of the next view may end."""
+        self._why = Cause.DECISION
+
+    def _begin(self, state: ReplicaState, cause: Cause) -> None:
+        cause = self._why or cause
+        self._views_begun[cause] += 1
+        took_ns = self._clock.monotonic_ns() - self._left_ns
+        self._views.append(
+            ViewChange(
+                at_us=self._clock.wall_us(),
+                view=state.view,
+                primary=state.primary,
+                cause=cause,
+                took_ms=took_ns / MS,
+                views_failed=max(0, state.view - self._left_view - 1),
+                by=self.asked_by if cause in _ASKED_FOR else "",
+            )
+        )
+        self.unreported_views.append(self._views[-1])
+        self._begun_view, self._why, self.asked_by = state.view, None, ""
+
+    def _tell_dispute(self, op: int) -> None:
+        """Once, though stores that differ do so at each further mark (C-18)."""
+        if not self._disputed_op:
+            LOGGER.error(
+                "run stores differ at batch %d, and no quorum says yet which is right. The logs"
+                " grow until one does: bring back the replicas that are missing",
+                op,
+            )
+        self._disputed_op = op
+
+    def _tell_faults(self) -> None:
+        state = self._state
+        if len(state.faults) > self._faults:
+            for row in state.table.members:
+                if row.incarnation in state.faults:
+                    LOGGER.warning("replica %s: %s", row.name, state.faults[row.incarnation])
+        self._faults = len(state.faults)
+
+    # ------------------------------------------------------------ any thread
+
+    @property
+    def history(self) -> tuple[ViewChange, ...]:
+        """The last 64 views that began here, the oldest first, also before a restart.
+
+        A replica that restarts within a view keeps what it had noted when that view began.
+        """
+        saved = self.saved_views
+        last_saved = saved[-1].view if saved else -1
+        later = (one for one in tuple(self._views) if one.view > last_saved)
+        return (*saved, *later)[-VIEW_CHANGES_KEPT_MAX:]
+
+    @property
+    def coming(self) -> tuple[Member, ...]:
+        """Who is to be a member, as far as this node sees to it."""
+        state = self._state
+        members = state.wish.members if state.wish is not None else ()
+        return tuple(one for one in members if one not in state.table.members)
+
+    @property
+    def learners(self) -> tuple[PeerStatus, ...]:
+        """Who is to be a member, by the slot that it is to have; while this node leads."""
+        state = self._state
+        wish = state.wish
+        if wish is None:
+            return ()
+        return tuple(self._learner(guest.slot, wish) for guest in state.guests)
+
+    def _learner(self, guest: int, wish: Wish) -> PeerStatus:
+        heard_ns, durable_op = wish.heard_ns.get(guest), wish.durable.get(guest, -1)
+        return PeerStatus(
+            slot=guest - GUESTS_FROM,
+            is_connected=guest in self.connected,
+            heard_ms=None if heard_ns is None else (self._clock.monotonic_ns() - heard_ns) / MS,
+            acked_op=durable_op if durable_op >= 0 else None,
+            lag=max(0, self._state.head_op - durable_op) if durable_op >= 0 else None,
+        )
+
+    def status(self) -> NodeStatus:
+        """How the node stands now."""
+        state, clocks_ms = self._state, self._clocks_ms()
+        return NodeStatus(
+            slot=state.slot,
+            at_us=self._clock.wall_us(),
+            epoch=state.epoch,
+            view=state.view,
+            log_view=state.log_view,
+            view_since_us=self._views[-1].at_us if self._views else 0,
+            condition=self._condition(),
+            is_leading=self.is_leading,
+            is_abdicated=state.is_abdicated,
+            is_repairing=is_missing(state),
+            primary=state.primary,
+            head_op=state.head_op,
+            durable_op=state.durable_op,
+            commit_op=state.commit_op,
+            silence_ms=max(state.silence_ns, backoff.timeout_ns(state)) / MS,
+            backoff_ms=backoff.timeout_ns(state) / MS,
+            format_level=state.table.format_level,
+            quorum_ms=state.quorum_ns / MS,
+            loop_lag_ms=state.lag_ns / MS,
+            peers=tuple(self._peer(slot, clocks_ms.get(slot)) for slot in state.others),
+            stopped=self.stopped,
+            primary_heard_ms=self._primary_heard_ms(),
+            told_op=state.told_op if state.told_op >= 0 else None,
+            clock_ms=clocks_ms.get(state.slot),
+            is_full=state.is_full,
+            repaired=self._repaired,
+            repaired_at_us=self._repaired_at_us,
+            is_disputed=self._disputed_op > 0,
+            is_drained=self.is_drained,
+            is_store_stuck=state.is_store_stuck,
+            refused=dict(self.refused),
+            member_count=state.member_count,
+            views_begun=dict(self._views_begun),
+            learners=self.learners,
+            is_undecided=state.undecided is not None,
+        )
+
+    def _primary_heard_ms(self) -> float | None:
+        """Age of the last word of the primary as such; anything else it says does not count."""
+        state = self._state
+        heard_ns = state.heard_ns.get(state.primary)
+        if state.is_primary or state.told_op < 0 or heard_ns is None:
+            return None  # A replica that comes back only assumes that it was heard (R-3).
+        return max(0, self._clock.monotonic_ns() - heard_ns) / MS
+
+    def _clocks_ms(self) -> dict[int, float]:
+        """Return how far each clock is ahead, on a primary; the others are not told."""
+        state = self._state
+        if not (state.is_normal and state.is_primary):
+            return {}
+        return {slot: apart_us / 1000 for slot, apart_us in ahead_us(state).items()}
+
+    def _condition(self) -> Condition:
+        state, job = self._state, self._state.job
+        if self.stopped:
+            return Condition.STOPPED
+        if not state.has_vote:
+            return Condition.BARRED if state.was_member else Condition.LEARNER
+        if state.status is ReplicaStatus.VIEW_CHANGE and job is not None and job.is_far:
+            return Condition.SYNCING
+        return Condition(state.status.value)
+
+    def _peer(self, slot: int, clock_ms: float | None) -> PeerStatus:
+        state = self._state
+        heard_ns = self.heard_ns.get(slot)
+        row = next((row for row in state.table.members if row.slot == slot), None)
+        is_primary = state.is_primary and state.is_normal
+        echo_ns = state.heard_ns.get(slot, state.view_since_ns)
+        acked_op = state.durable.get(slot, 0) if is_primary else None
+        lag_bytes, lag_ms = self._behind(acked_op) if acked_op is not None else (None, None)
+        return PeerStatus(
+            slot=slot,
+            is_connected=slot in self.connected,
+            heard_ms=None if heard_ns is None else (self._clock.monotonic_ns() - heard_ns) / MS,
+            acked_op=acked_op,
+            lag=None if acked_op is None else max(0, state.head_op - acked_op),
+            lag_bytes=lag_bytes,
+            lag_ms=lag_ms,
+            clock_ms=clock_ms,
+            fault="" if row is None else state.faults.get(row.incarnation, ""),
+            echo_ms=max(0, self._clock.monotonic_ns() - echo_ns) / MS if is_primary else None,
+            name=str(slot) if row is None else row.name,
+        )
+
+    def _behind(self, op: int) -> tuple[int | None, float | None]:
+        """Return how many bytes this log has above an op, and the age of their first batch."""
+        state = self._state
+        size_bytes, since_us = 0, None
+        with suppress(IndexError):  # The node's thread may shorten the tail meanwhile.
+            for above_op in range(op + 1, state.head_op + 1):
+                entry = state.tail.get(above_op)
+                if entry is None or entry.batch is None:
+                    return None, None
+                since_us = since_us or entry.batch.ts_us
+                size_bytes += len(entry.batch.data)
+        clock = self._clock  # By the time that batches have, whatever the own clock says.
+        now_us = state.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
+        age_ms = 0.0 if since_us is None else max(0, now_us - since_us) / 1000
+        return size_bytes, age_ms

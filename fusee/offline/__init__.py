@@ -1,0 +1,1 @@
+"""Inspect, export and clone a directory without opening an engine on it."""

@@ -1,0 +1,153 @@
+"""Copying what a directory holds into a new one, which from then on is of a group of its own.
+
+    the log, where that reaches back      copy_log       ──> the same log, under other ids
+    else the run store, up to date        copy_store     ──> the same runs, and a log behind them
+
+The old directory stays as it is. The new one has the same format level. It belongs to an engine
+that runs alone, and a group can be founded on it like on any such (F-3).
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from contextlib import closing, suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.checksum import hash128
+from fusee.base.errors import DirectoryRefused, RunStoreDamaged
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.io.disk.directory import sync_directory
+from fusee.io.disk.new_directory import create_directory
+from fusee.io.wal.clone import write_log
+from fusee.io.wal.files import NewGroup
+from fusee.store.catch_up import follow
+from fusee.store.checkpoint.export import Builder, checkpoint_at, only, read_chunks
+from fusee.store.location import FilePlace
+from fusee.store.read_only_copy import open_copy
+from fusee.store.validation import doubt
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+    from pathlib import Path
+
+    from fusee.engine.projection.fold import RunKey
+    from fusee.io.disk.file_device import FileDevice
+    from fusee.io.wal.read_only import Remains, WholeLog
+    from fusee.log.batch import Batch
+    from fusee.log.superblock import Checkpoint, Origin
+    from fusee.store.database import Database
+
+
+class Copied(msgspec.Struct, frozen=True):
+    """A directory that was made."""
+
+    path: Path
+    group_id: bytes
+
+
+def cover(source: Path, remains: Remains) -> Remains:
+    """Let nothing be missed in a log that is damaged and in the run store beside it."""
+    if remains.begin.op and remains.log.damaged:
+        with (
+            suppress(DirectoryRefused),
+            closing(open_copy(source, remains.superblock, remains.begin.op)) as store,
+        ):
+            state = store.state
+            if not doubt(state, remains.hash_of(state.applied_op)):
+                remains.log.cover(state.applied_op)
+    return remains
+
+
+def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> Copied:
+    """Make a directory of the log of another one, and of its run store where that is needed.
+
+    Raises `DirectoryRefused` where the run store cannot be used, and as `create_directory`.
+    """
+    shard_count, level = log.superblock.shard_count, log.superblock.format_level
+    if log.begin.op == 0:
+        return copy_log(path, log.batches, origin, shard_count, format_level=level)
+    with closing(open_copy(source, log.superblock, log.begin.op)) as store:
+        follow(store, log.begin, log.batches)
+        try:
+            return copy_store(path, store, origin, shard_count, format_level=level)
+        except RunStoreDamaged as error:
+            raise DirectoryRefused(
+                f"the run store of {source} is damaged, and the log does not reach back to make up"
+                f" for it: {error}. Nothing was made. Take a backup, or in a group the directory of"
+                " another replica"
+            ) from error
+
+
+def copy_log(
+    path: Path, batches: Iterable[Batch], origin: Origin, shard_count: int, *, format_level: int
+) -> Copied:
+    """Make a directory with these batches, whole or not at all. Raises as `create_directory`."""
+    new = _new_group(origin, shard_count, format_level)
+    create_directory(path, partial(write_log, new=new, batches=batches))
+    return Copied(path, new.group_id)
+
+
+def copy_store(
+    path: Path,
+    store: Database,
+    origin: Origin,
+    shard_count: int,
+    keys: Collection[RunKey] | None = None,
+    *,
+    format_level: int = NEWEST_LEVEL,
+) -> Copied:
+    """Make a directory with all or some runs of a store, and a log that begins behind them.
+
+    Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
+    then there is none.
+    """
+    if not store.state.applied_op:  # No log can begin behind an empty store.
+        return copy_log(path, (), origin, shard_count, format_level=format_level)
+    new = _new_group(origin, shard_count, format_level)
+
+    def fill(device: FileDevice) -> None:
+        begins_at = _build(device.directory, store, new.group_id, keys)
+        write_log(device, msgspec.structs.replace(new, begins_at=begins_at), ())
+
+    create_directory(path, fill)
+    return Copied(path, new.group_id)
+
+
+def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
+    return NewGroup(
+        os.urandom(16),
+        os.urandom(16),
+        shard_count=shard_count,
+        origin=origin,
+        format_level=format_level,
+    )
+
+
+def _build(
+    directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
+) -> Checkpoint:
+    """Build the run store of another group, durable, and return where it is."""
+    builder = Builder(FilePlace(directory))
+    try:
+        for data in read_chunks(store.connection):
+            builder.add(data if keys is None else only(data, keys))
+        built = builder.finish()
+    except sqlite3.OperationalError as error:
+        raise OSError(error) from error  # A full or failing disk says nothing of the old store.
+    except sqlite3.DatabaseError as error:
+        raise RunStoreDamaged(str(error)) from error
+    if keys is None and built.state.content != store.state.content:
+        raise RunStoreDamaged("rows are missing, or are there twice")
+    # Its last batch gets another hash, as all batches do that are copied (L-4).
+    applied_hash = hash128(group_id + built.state.applied_hash)
+    built.state = msgspec.structs.replace(
+        built.state, group_id=group_id, epoch=0, applied_hash=applied_hash
+    )
+    built.apply((), is_savepoint=True)
+    built.close()
+    sync_directory(directory)
+    return checkpoint_at(built.state)

@@ -1,0 +1,151 @@
+"""The runs of a directory, read without changing a byte of it.
+
+    a copy of its run store  <── the batches behind that, from its log
+    a store in memory        <── all batches, where the log reaches back and the store is of no use
+    a copy of its run store      of a replica: what its log has behind that may never be decided
+
+The log is scanned by the same code that opens it, so a torn tail is no obstacle and lost data
+is an error with positions.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+import msgspec
+
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError, RunStoreDamaged
+from fusee.engine.run_table import RunTable
+from fusee.log import superblock as sb
+from fusee.log.recovery.standalone_scan import LogScan
+from fusee.log.segment import segment_name
+from fusee.log.superblock import BatchId, Superblock
+from fusee.offline.directory import look_at
+from fusee.store.catch_up import follow
+from fusee.store.database import Database
+from fusee.store.location import MemoryPlace
+from fusee.store.read_only_copy import open_copy
+from fusee.store.reader import Reader
+from fusee.store.validation import open_database
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
+
+    from fusee.io.disk.file_device import FileDevice
+    from fusee.log.batch import Batch
+    from fusee.log.recovery.log_end import LogEnd
+
+T = TypeVar("T")
+
+
+class OfflineRuns(msgspec.Struct, frozen=True):
+    """What a directory holds. `reports` are lines that an operator must see."""
+
+    superblock: Superblock
+    store: Database
+    """All that the log has said, in a place of its own."""
+    reports: tuple[str, ...] = ()
+
+    @property
+    def table(self) -> RunTable:
+        """The runs, read when they are asked for."""
+        index = Reader(self.store.connection, self.store.state)
+        return RunTable(self.superblock.shard_count, index)
+
+
+class OfflineDirectory:
+    """Answers questions about the runs of one directory."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._runs: OfflineRuns | None = None
+
+    def ask(self, ask: Callable[[OfflineRuns], T]) -> T:
+        """Return what `ask` finds. It may be called twice: damage in a store shows when it is read.
+
+        Raises as `read_runs`, and `RunStoreDamaged` where the log cannot make up for that.
+        """
+        if self._runs is None:
+            self._runs = read_runs(self._path)
+        try:
+            return ask(self._runs)
+        except DirectoryRefused:
+            raise  # Of another one.
+        except EngineError as error:
+            if self._runs.superblock.base.op or self._runs.superblock.is_of_group:
+                raise RunStoreDamaged(
+                    f"{error}. The log does not reach back to make up for it: take a backup of"
+                    " the whole directory, or in a group that of another replica"
+                ) from error
+            self._runs = read_runs(self._path, trusts_store=False)
+            return ask(self._runs)
+
+
+def read_runs(path: Path, *, trusts_store: bool = True) -> OfflineRuns:
+    """Return the runs of a directory; without `trusts_store` by its log alone, which reaches back.
+
+    Raises `NoFuseeDirectory`, `DirectoryRefused`, `AcknowledgedDataLost`, and
+    `DirectoryChanged` when an engine was faster; then nothing read here may be believed.
+    """
+    return look_at(path, partial(_read, path, trusts_store))
+
+
+def _read(
+    path: Path, trusts_store: bool, device: FileDevice, copies: Sequence[bytes | None]
+) -> OfflineRuns:
+    stored = sb.choose(copies)
+    superblock = stored.superblock
+    bad = sb.repair_order(copies, stored)
+    reports = [f"superblock: copies {bad} are bad; the next open rewrites them"] if bad else []
+    if superblock.is_of_group:
+        store = open_copy(path, superblock, superblock.base.op)
+        known = f"a replica: its runs up to batch {store.state.applied_op}"
+        return OfflineRuns(superblock, store, (*reports, f"{known}; other replicas may know more"))
+    if trusts_store:
+        try:
+            store = open_copy(path, superblock, superblock.base.op)
+            reports += _follow(store, device, superblock)
+            return OfflineRuns(superblock, store, tuple(reports))
+        except DirectoryRefused:
+            if superblock.base.op:
+                raise
+    store = open_database(MemoryPlace(), superblock.group_id, base_op=0)
+    reports += _follow(store, device, superblock)
+    return OfflineRuns(superblock, store, tuple(reports))
+
+
+def _follow(store: Database, device: FileDevice, superblock: Superblock) -> list[str]:
+    """Bring a store up to the end of the log, and return what is to be said of that."""
+    base, resume = superblock.base, superblock.resume
+    if not superblock.boot_count and device.size(segment_name(base.segment)) < 0:
+        return []  # Formatted, never used.
+    if resume is not None and base.op < resume.op <= store.state.applied_op:
+        base = resume  # RS-12
+    known = msgspec.structs.replace(superblock, base=base)
+    scan = LogScan(device.read, device.files(), known)
+    batches = _batches_through(scan, store.state.applied_op)
+    follow(store, BatchId(base.op, base.hash), batches)
+    return [scan.end.report] if scan.end.report else []
+
+
+def _batches_through(scan: LogScan, stored_op: int) -> Iterator[Batch]:
+    """Yield the batches of a log, then check that they reach the run store's last batch."""
+    yield from scan.batches()
+    check_log_covers_store(scan.end, stored_op)
+
+
+def check_log_covers_store(end: LogEnd, stored_op: int) -> None:
+    """Raise `AcknowledgedDataLost` if a standalone log ends before its run store's last batch.
+
+    The store holds only committed batches, so it proves that the log has lost its end. An engine
+    refuses such a directory too (RS-6).
+    """
+    if end.op < stored_op:
+        raise AcknowledgedDataLost(
+            f"the log ends with batch {end.op}, but the run store holds batches up to {stored_op}:"
+            " the end of the log is lost. Check the disk, and restore the whole directory from one"
+            " backup",
+            (str(end.place),),
+        )

@@ -1,0 +1,1 @@
+"""Encode values as payloads and decode them, according to their type annotations."""

@@ -1,0 +1,106 @@
+"""Converters, which store a class as a value of another type.
+
+Users add their own with `fusee.register_type`. A few classes of common libraries have built-in
+ones. Those classes are recognised by name, so that Fusee does not import the libraries.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from fusee.record.codec.plan import Plan, Unfit, class_name, class_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+SAFE_STRINGS = ("django.utils.safestring:SafeString", "markupsafe:Markup")
+"""Text that templates do not escape. As a plain `str` it would render differently."""
+_NUMPY_KINDS: dict[str, type] = {"b": bool, "i": int, "u": int, "f": float, "U": str, "S": bytes}
+
+
+class Converter(Plan):
+    """The plan of a class that two functions convert to and from a storable value."""
+
+    __slots__ = ("cls", "decode", "encode", "stored")
+
+    def __init__(
+        self, cls: type, encode: Callable[[Any], Any], decode: Callable[[Any], Any], stored: Plan
+    ) -> None:
+        super().__init__(cls.__qualname__, stored.kinds, native=False)
+        self.cls = cls
+        self.encode = encode
+        self.decode = decode
+        self.stored = stored
+
+    def children(self) -> tuple[Plan, ...]:
+        return (self.stored,)
+
+    def accepts(self, value: Any) -> bool:
+        return type(value) is self.cls
+
+    def lower(self, value: Any) -> Any:
+        if type(value) is not self.cls:
+            raise self.misfit(value)
+        try:
+            return self.stored.lower(self.encode(value))
+        except Unfit as unfit:
+            raise Unfit(f"the converter of {self.label} returned a wrong value: {unfit}") from None
+        except Exception as exc:
+            raise Unfit(f"the converter of {self.label} could not encode it: {exc!r}") from exc
+
+    def lift(self, raw: Any) -> Any:
+        stored = self.stored.lift(raw)
+        try:
+            value = self.decode(stored)
+        except Exception as exc:
+            raise Unfit(f"the converter of {self.label} could not decode it: {exc!r}") from exc
+        if type(value) is not self.cls:
+            raise Unfit(f"the converter of {self.label} decoded a {type(value).__qualname__}")
+        return value
+
+
+_registered: dict[type, Converter] = {}
+
+
+def add_converter(converter: Converter) -> None:
+    """Use a converter for its class from now on, in place of any earlier one."""
+    _registered[converter.cls] = converter
+
+
+def converter_for(cls: type) -> Converter | None:
+    """Return the converter that a user has registered for exactly this class."""
+    return _registered.get(cls)
+
+
+def plain_class(cls: Any) -> type | None:
+    """Return the builtin that stands for a numpy scalar class or a safe string class."""
+    if class_name(cls) in SAFE_STRINGS:
+        return str
+    if cls.__module__ != "numpy" or not any(base.__name__ == "generic" for base in cls.__mro__):
+        return None
+    try:
+        return _NUMPY_KINDS.get(cls().dtype.kind)
+    except TypeError:  # an abstract class, such as numpy.floating
+        return None
+
+
+def from_numpy(value: Any) -> Any:
+    """Return the builtin value that equals a numpy scalar. Any other value is returned as it is."""
+    cls = class_of(value)
+    builtin = plain_class(cls) if cls.__module__ == "numpy" else None
+    if builtin is None:
+        return value
+    item = value.item()
+    return item if type(item) is builtin else value  # A longdouble has no equal float.
+
+
+def restore_safe_string(text: str, name: Any) -> Any:
+    """Return text as the safe string class that `name` stands for. Raises `Unfit`."""
+    if name not in SAFE_STRINGS:
+        raise Unfit(f"{name!r:.80} is not a known kind of text")
+    module, _, qualname = name.partition(":")
+    try:
+        return getattr(import_module(module), qualname)(text)
+    except ImportError:
+        raise Unfit(f"the text is a {qualname}, but {module} is not installed") from None

@@ -1,0 +1,87 @@
+"""The `exact` tag, which stores details that a value's plain JSON does not hold.
+
+    {"$fusee": ["exact", "2027-03-27T09:00:00+01:00", {"zone": "Europe/Berlin"}]}
+
+The second item is the plain form: what format levels 1 and 2 write for the same value. The third
+holds the details. A reader that has no use for them reads the plain form, and so do operators.
+Only values that need details get the tag, and only from format level 3 on.
+"""
+
+from __future__ import annotations
+
+from typing import Any, cast
+
+import msgspec
+
+from fusee.base.format_levels import FormatLevel, level_needed, write_level
+from fusee.record.codec.plan import Unfit
+
+KEY = "$fusee"
+MARK = b'"$fusee"'
+"""Every payload that holds a tag of any kind contains these bytes."""
+EXACT_MARK = b'{"$fusee":["exact",'
+"""Every payload that holds an `exact` tag contains these bytes."""
+
+Details = dict[str, Any]
+
+
+def writes_exactly() -> bool:
+    """Return whether the caller's format level stores details, and refuses to lose any."""
+    return write_level() >= FormatLevel.EXACT_PAYLOADS
+
+
+def with_details(plain: Any, details: Details) -> Any:
+    """Return the tag for a lowered value and its details. Raises `Unfit` below format level 3."""
+    if not writes_exactly():
+        raise Unfit(level_needed("storing this value in a new run", FormatLevel.EXACT_PAYLOADS))
+    return {KEY: ["exact", plain, details]}
+
+
+def split_details(raw: Any) -> tuple[Any, Details | None]:
+    """Return the plain form and the details of a tag. Anything else is returned with None."""
+    found: Any = raw
+    if type(raw) is dict and len(found) == 1:
+        match found.get(KEY):
+            case ["exact", plain, dict() as details]:  # pyright: ignore[reportUnknownVariableType]
+                return plain, cast("Details", details)
+            case _:
+                pass
+    return found, None
+
+
+def plain_tree(raw: Any) -> Any:
+    """Return decoded JSON with every `exact` tag in it replaced by its plain form."""
+    plain = split_details(raw)[0]
+    if type(plain) is list:
+        return [plain_tree(item) for item in cast("list[Any]", plain)]
+    if type(plain) is dict:
+        return {key: plain_tree(item) for key, item in cast("Details", plain).items()}
+    return plain
+
+
+def plain_payload(payload: bytes) -> bytes:
+    """Return a payload without its details. Bytes that are not JSON are returned unchanged."""
+    if EXACT_MARK not in payload:
+        return payload
+    try:
+        return msgspec.json.encode(plain_tree(msgspec.json.decode(payload)))
+    except (ValueError, RecursionError):
+        return payload
+
+
+def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
+    """Return whether a repeated start or signal carries the value that its run has recorded.
+
+    A run that began below format level 3 may have recorded the value without its details, and
+    with the keys of a TypedDict in another order.
+    """
+    if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
+        return recorded == given
+    try:
+        return _sorted(recorded) == _sorted(plain_payload(given))
+    except (ValueError, RecursionError):
+        return False
+
+
+def _sorted(payload: bytes) -> bytes:
+    return msgspec.json.encode(msgspec.json.decode(payload), order="sorted")

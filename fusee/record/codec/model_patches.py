@@ -1,0 +1,310 @@
+"""Patches, which correct what pydantic reads back from a model's JSON.
+
+Pydantic's JSON does not say which fields were set. It also omits private attributes and time
+zones, flattens the values of `Any` fields, and passes through validators that may change a value
+again. So the writer reads the JSON back, compares the copy with the original, and stores the
+differences as a patch. The reader applies the patch to its own copy.
+
+A patch is a JSON object. Each key is optional:
+
+    value    a replacement, written like a value without annotation
+    typed    a replacement, written by the annotation of its field
+    items    patches of the items of a list, tuple or dict, by position
+    fields   patches of the fields of a model or a dataclass, by name
+    private  patches of a model's private attributes, by name
+    extra    a patch of a model's extra fields
+    set      the names in `model_fields_set`, if they differ
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import deque
+from datetime import datetime, time
+from decimal import Decimal
+from itertools import repeat
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.record.codec import hints
+from fusee.record.codec.plan import SCALARS, Plan, Unfit, class_of, describe
+from fusee.record.codec.scalars import SCALAR_PLANS, write
+from fusee.record.codec.tags import ANY, KEY
+from fusee.record.codec.zones import zone_details
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+Patch = dict[str, Any]
+_MISSING: Any = object()
+_SEQUENCES = (list, tuple, deque)
+
+
+class Patcher:
+    """Finds and applies patches. `plan_of` returns the plan of a field's annotation."""
+
+    def __init__(self, plan_of: Callable[[Any], Plan]) -> None:
+        self._plan_of = plan_of
+
+    # ------------------------------------------------------------ writing
+
+    def diff(self, original: Any, copy: Any) -> Patch:
+        """Return the patch that turns `copy` into `original`. Raises `Unfit` if there is none."""
+        cls = class_of(original)
+        if cls in SCALARS:
+            return {} if type(copy) is cls and original == copy else {"value": original}
+        if hints.is_pydantic(cls) and hints.generic_model(cls) is hints.generic_model(type(copy)):
+            return self._diff_model(original, copy)
+        if type(copy) is not cls:
+            return _replacement(original)
+        if hints.is_dataclass(cls):
+            names = (field.name for field in dataclasses.fields(original))
+            return _without_empty(fields=self._diff_fields(original, copy, names))
+        return self._diff_container(original, copy)
+
+    def _diff_container(self, original: Any, copy: Any) -> Patch:
+        cls = class_of(original)
+        if cls is deque and original.maxlen != copy.maxlen:
+            return _replacement(original)
+        if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
+            return self._diff_items(range(len(copy)), original, copy)
+        if issubclass(cls, dict) and len(original) == len(copy):
+            if not any(map(self.diff, original, copy)):
+                return self._diff_items(original, original.values(), copy.values())
+        elif issubclass(cls, (set, frozenset)) and original == copy:
+            equals = {item: item for item in copy}
+            if not any(self.diff(item, equals[item]) for item in original):
+                return {}
+        elif _is_same_leaf(original, copy):
+            return {}
+        return _replacement(original)
+
+    def _diff_items(self, keys: Iterable[Any], originals: Any, copies: Any) -> Patch:
+        items: Patch = {}
+        for index, (key, original, copy) in enumerate(zip(keys, originals, copies, strict=True)):
+            try:
+                if patch := self.diff(original, copy):
+                    items[str(index)] = patch
+            except Unfit as unfit:
+                raise unfit.at(f"[{key!r:.80}]") from None
+        return _without_empty(items=items)
+
+    def _diff_model(self, original: Any, copy: Any) -> Patch:
+        cls = class_of(original)
+        stored = _stored_fields(original, copy)
+        patch = _without_empty(
+            fields=self._diff_fields(original, copy, stored),
+            extra=self.diff(_extra(original), _extra(copy)),
+        )
+        if original.__pydantic_fields_set__ != copy.__pydantic_fields_set__:
+            patch["set"] = sorted(original.__pydantic_fields_set__)
+        if private := getattr(original, "__pydantic_private__", None):
+            # `model_post_init` may have made private attributes that refer to the fields.
+            self.apply(copy, _as_read(patch))
+            remade: Patch = copy.__pydantic_private__ or {}
+            patch |= _without_empty(private=self._diff_private(cls, private, remade))
+        return patch
+
+    def _diff_fields(self, original: Any, copy: Any, names: Iterable[str]) -> Patch:
+        patches: Patch = {}
+        for name in names:
+            value = field_value(original, name)
+            try:
+                patch = self.diff(value, _get(copy, name))
+            except Unfit as unfit:
+                patch = self._typed(class_of(copy), name, value, unfit)
+            if patch:
+                patches[name] = patch
+        return patches
+
+    def _diff_private(self, cls: type, originals: Patch, copies: Patch) -> Patch:
+        patches: Patch = {}
+        for name, value in originals.items():
+            copy = copies.get(name, _MISSING)
+            try:
+                # Replaced as a whole, because instances may share the default.
+                if self.diff(value, copy):
+                    patches[name] = _replacement(value)
+            except Unfit as unfit:
+                if not is_remade(value, copy):
+                    patches[name] = self._typed(cls, name, value, unfit)
+        return patches
+
+    def _typed(self, cls: type, name: str, value: Any, unfit: Unfit) -> Patch:
+        """Return a replacement by the field's annotation, or raise `unfit` for that field."""
+        try:
+            return {"typed": self._plan_of(hints.attribute_hint(cls, name)).lower(value)}
+        except Unfit:
+            raise unfit.at(f".{name}") from None
+
+    # ------------------------------------------------------------ reading
+
+    def apply(self, copy: Any, patch: Patch) -> Any:
+        """Return `copy` with the patch applied, in place where possible.
+
+        A patch of a field that the class no longer has is ignored.
+        """
+        if "value" in patch:
+            return ANY.lift(patch["value"])
+        if "items" in patch:
+            return self._apply_items(copy, patch["items"])
+        cls = class_of(copy)
+        is_model = hints.is_pydantic(cls)
+        names = cls.model_fields if is_model else getattr(cls, "__dataclass_fields__", ())
+        for name, inner in patch.get("fields", {}).items():
+            if name in names:
+                value = self._apply_named(cls, name, _get(copy, name), inner)
+                if is_model:
+                    copy.__dict__[name] = value
+                else:
+                    object.__setattr__(copy, name, value)
+        if is_model:
+            self._apply_model_state(copy, patch)
+        return copy
+
+    def _apply_model_state(self, model: Any, patch: Patch) -> None:
+        cls = class_of(model)
+        if "extra" in patch:
+            extra = self.apply(_extra(model), patch["extra"])
+            object.__setattr__(model, "__pydantic_extra__", extra)
+        if "set" in patch:
+            known = {*cls.model_fields, *(_extra(model) or ())}
+            object.__setattr__(model, "__pydantic_fields_set__", known.intersection(patch["set"]))
+        private = getattr(model, "__pydantic_private__", None)
+        if private is not None:
+            for name, inner in patch.get("private", {}).items():
+                private[name] = self._apply_named(cls, name, None, inner)
+
+    def _apply_named(self, cls: type, name: str, copy: Any, patch: Patch) -> Any:
+        try:
+            if "typed" in patch:
+                return self._plan_of(hints.attribute_hint(cls, name)).lift(patch["typed"])
+            return self.apply(copy, patch)
+        except Unfit as unfit:
+            raise unfit.at(f".{name}") from None
+
+    def _apply_items(self, copy: Any, patches: Patch) -> Any:
+        cls = class_of(copy)
+        if not issubclass(cls, (dict, *_SEQUENCES)):
+            return copy
+        items: Any = list(copy) if issubclass(cls, tuple) else copy
+        for index, key in enumerate(list(copy) if issubclass(cls, dict) else range(len(copy))):
+            if patch := patches.get(str(index)):
+                items[key] = self.apply(items[key], patch)
+        return items if items is copy else _tuple_like(copy, items)
+
+
+def field_value(instance: Any, name: str) -> Any:
+    """Return a field. An expired field of a database row is loaded. Raises `Unfit`."""
+    value = _get(instance, name)
+    try:
+        return getattr(instance, name) if value is _MISSING else value
+    except Exception as exc:
+        raise Unfit(
+            f"the field has no value ({type(exc).__name__}); set it, or refresh the row before "
+            "its session closes"
+        ).at(f".{name}") from exc
+
+
+def _tuple_like(example: Any, items: list[Any]) -> Any:
+    return example._make(items) if hasattr(example, "_make") else class_of(example)(items)
+
+
+def _get(instance: Any, name: str) -> Any:
+    if hasattr(instance, "__pydantic_fields_set__"):
+        return instance.__dict__.get(name, _MISSING)  # `getattr` warns about deprecated fields.
+    return getattr(instance, name, _MISSING)
+
+
+def _extra(model: Any) -> Any:
+    return getattr(model, "__pydantic_extra__", None)
+
+
+def _stored_fields(original: Any, copy: Any) -> list[str]:
+    """Return the fields that a patch may hold. Raises `Unfit` if any other would be lost."""
+    cls = class_of(original)
+    for name in getattr(cls, "__sqlmodel_relationships__", ()):
+        if original.__dict__.get(name):
+            raise Unfit(
+                "a row's loaded relationship is not stored; pass a model that has it as a field, "
+                f"or drop it with session.expire(row, [{name!r}])"
+            ).at(f".{name}")
+    names: list[str] = []
+    for name, field in cls.model_fields.items():
+        value = field_value(original, name)
+        if not field.exclude:
+            names.append(name)
+        elif not is_remade(value, _get(copy, name)):
+            raise Unfit(
+                "the field has exclude=True, so it is not stored and its value would be lost; "
+                "remove exclude, or pass the value separately"
+            ).at(f".{name}")
+    return names
+
+
+def _replacement(value: Any) -> Patch:
+    try:
+        if isinstance(value, datetime):  # also a subclass, which `ANY` refuses
+            return {"value": {KEY: ("datetime", SCALAR_PLANS[datetime].lower(value))}}
+        return {"value": ANY.lower(value)}
+    except Unfit as unfit:
+        if hasattr(value, "get_secret_value"):
+            raise Unfit(
+                "a secret is not stored; pass its name, and look it up inside the step"
+            ) from None
+        if unfit.path or isinstance(value, datetime):
+            raise
+        raise Unfit(
+            f"this {describe(value)} would come back from pydantic's JSON as another value; "
+            "annotate the field with its exact class, or use fusee.register_type"
+        ) from None
+
+
+def _is_same_leaf(original: Any, copy: Any) -> bool:
+    """Compare two values of one class, including what `==` overlooks."""
+    if isinstance(original, datetime):
+        is_same_text = original.isoformat() == copy.isoformat()
+        return is_same_text and zone_details(original) == zone_details(copy)
+    if isinstance(original, time):
+        return bool(original.isoformat() == copy.isoformat() and original.fold == copy.fold)
+    if isinstance(original, (float, Decimal)):
+        return repr(original) == repr(copy)
+    return _is_equal(original, copy)
+
+
+def _is_equal(original: Any, copy: Any) -> bool:
+    try:
+        return bool(original == copy)
+    except Exception:  # An array has no single answer.
+        return False
+
+
+def is_remade(original: Any, copy: Any, depth: int = 2) -> bool:
+    """Return whether the class made an equivalent of a value by itself, such as a new lock."""
+    cls = class_of(original)
+    if type(copy) is not cls:
+        return False
+    if _is_equal(original, copy):
+        return True
+    if cls is dict:
+        return list(original) == list(copy) and all(
+            is_remade(item, copy[key], depth) for key, item in original.items()
+        )
+    if cls in (list, tuple):
+        return len(original) == len(copy) and all(map(is_remade, original, copy, repeat(depth)))
+    if hasattr(original, "__qualname__"):  # a function, a method or a class
+        return bool(original.__qualname__ == copy.__qualname__)
+    if any("__eq__" in vars(base) for base in cls.__mro__[:-1]):
+        return False
+    states = (object.__getstate__(one) for one in (original, copy))
+    return depth == 0 or is_remade(next(states), next(states), depth - 1)
+
+
+def _without_empty(**parts: Patch) -> Patch:
+    return {name: part for name, part in parts.items() if part}
+
+
+def _as_read(patch: Patch) -> Patch:
+    read: Patch = msgspec.json.decode(write(patch))
+    return read

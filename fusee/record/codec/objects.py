@@ -1,0 +1,333 @@
+"""Plans of classes with named fields: dataclasses, attrs, Structs, TypedDicts.
+
+A value must be of exactly the annotated class: msgspec would write the fields of a
+subclass and read the base, and nobody would be told.
+
+A `__post_init__` has done its work before a value is written. It runs again when the value is
+read, since it may make more than fields, but the fields are as they were written: it may turn
+euros into cents, or take the time. An attribute that is not a field is stored as a detail, unless
+the hook makes the same one again.
+"""
+
+from __future__ import annotations
+
+import copy
+from functools import cached_property
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
+
+from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
+from fusee.record.codec.exact import split_details, with_details, writes_exactly
+from fusee.record.codec.model_patches import is_remade
+from fusee.record.codec.plan import Misfit, Plan, Unfit, describe
+from fusee.record.codec.scalars import Choice, as_array, as_object, write
+from fusee.record.codec.tags import ANY
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.record.codec.hints import Field
+
+_SEEN_MAX = 64
+_UNSET: Any = msgspec.NODEFAULT
+_HOOKS = ("__post_init__", "__attrs_post_init__")
+
+
+class ObjectPlan(Plan):
+    """A class with fields. `complete` is called once the plans of the fields are known."""
+
+    __slots__ = (
+        "attributes",
+        "cls",
+        "fields",
+        "get",
+        "is_rewritten",
+        "names",
+        "plains",
+        "plans",
+        "seen",
+    )
+
+    def __init__(self, label: str, cls: Any) -> None:
+        super().__init__(label, OBJECT)
+        self.cls = cls
+        self.hooked = any(hasattr(cls, hook) for hook in _HOOKS)
+        self.fields: tuple[Field, ...] = ()
+        self.plans: tuple[Plan, ...] = ()
+        self.names: tuple[str, ...] = ()
+        self.plains: tuple[frozenset[type], ...] = ()
+        self.seen: set[tuple[type, ...]] = set()
+        """Types of field values that were found plain together; saves a test per field."""
+        self.attributes: frozenset[str] | None = None
+        """The names that an instance's `__dict__` usually holds; None if it has no `__dict__`."""
+        self.is_rewritten = False
+        """msgspec would leave out a field: it skips those of attrs that start with "_"."""
+        self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
+
+    def complete(self, fields: tuple[Field, ...], plans: tuple[Plan, ...]) -> None:
+        """Set the fields; apart from the constructor since classes may refer to themselves."""
+        self.fields = fields
+        self.plans = plans
+        self.names = tuple(f.name for f in fields)
+        self.get = _getter(self.names)
+        self.plains = tuple(plan.plain for plan in plans)
+        if self.cls.__dictoffset__:
+            self.attributes = frozenset(self.names)
+        if hasattr(self.cls, "__attrs_attrs__"):
+            self.is_rewritten = any(name.startswith("_") for name in self.names)
+
+    def children(self) -> tuple[Plan, ...]:
+        return self.plans
+
+    @property
+    def required(self) -> frozenset[str]:
+        """The JSON names that must be there, by which a union tells classes apart."""
+        return frozenset(f.key for f in self.fields if f.required)
+
+    @property
+    def keys(self) -> frozenset[str]:
+        """All JSON names of this class."""
+        return frozenset(f.key for f in self.fields)
+
+    @property
+    def literals(self) -> dict[str, frozenset[bytes]]:
+        """The JSON values that each `Literal` field allows, which also tell classes apart."""
+        return {
+            field.key: frozenset(map(write, plan.written))
+            for field, plan in zip(self.fields, self.plans, strict=True)
+            if isinstance(plan, Choice) and (field.required or not issubclass(self.cls, dict))
+        }
+
+    def accepts(self, value: Any) -> bool:
+        return type(value) is self.cls
+
+    def lower(self, value: Any) -> Any:
+        if type(value) is not self.cls:
+            raise self._wrong_class(value)
+        try:
+            values = self.get(value)
+        except AttributeError as exc:
+            raise Unfit(f"a {self.label} lacks a field: {exc}") from None
+        types = tuple(map(type, values))
+        lowered = value if types in self.seen else self._lower_new(value, values, types)
+        if self.is_rewritten and lowered is value and writes_exactly():
+            lowered = self._rewritten(value, values, {})
+        if self.attributes is None or self.attributes.issuperset(value.__dict__):
+            return lowered
+        return self._with_attributes(value, lowered) if writes_exactly() else lowered
+
+    def _with_attributes(self, value: Any, lowered: Any) -> Any:
+        """Add the attributes that are not fields, and that a reader would not get by itself."""
+        remade = self.lift(msgspec.json.decode(write(lowered))).__dict__
+        stored: dict[str, Any] = {}
+        for name, item in value.__dict__.items():
+            is_cached = isinstance(getattr(self.cls, name, None), cached_property)
+            if name in self.names or is_cached or name.startswith("__"):
+                continue
+            if name in remade and is_remade(item, remade[name]):
+                continue
+            try:
+                stored[name] = ANY.lower(item)
+            except Unfit as unfit:
+                raise Unfit(
+                    f"the attribute {name!r} of {self.label} is not a field and would not come "
+                    f"back as it is; make it a field or a cached_property ({unfit})"
+                ) from None
+        return with_details(lowered, {"attributes": stored}) if stored else lowered
+
+    def _lower_new(self, value: Any, values: tuple[Any, ...], types: tuple[type, ...]) -> Any:
+        for cls, plain in zip(types, self.plains, strict=True):
+            if cls not in plain:
+                return self._lower_each(value, values)
+        if len(self.seen) < _SEEN_MAX:
+            self.seen.add(types)
+        return value
+
+    def _lower_each(self, value: Any, values: tuple[Any, ...]) -> Any:
+        changed: dict[str, Any] = {}
+        for name, plan, item in zip(self.names, self.plans, values, strict=True):
+            if type(item) in plan.plain:
+                continue
+            try:
+                lowered = plan.lower(item)
+            except Unfit as unfit:
+                raise unfit.at(f".{name}") from None
+            if lowered is not item:
+                changed[name] = lowered
+        return self._rewritten(value, values, changed) if changed else value
+
+    def _rewritten(self, value: Any, values: tuple[Any, ...], changed: dict[str, Any]) -> Any:
+        return dict(zip(self.names, values, strict=True)) | changed
+
+    def _wrong_class(self, value: Any) -> Misfit:
+        if isinstance(value, self.cls):
+            return Misfit(
+                f"expected exactly {self.label}, got its subclass {describe(value)}; "
+                "annotate the subclass, a union of subclasses, or a TypeVar bound to the base"
+            )
+        return self.misfit(value)
+
+    def lift(self, raw: Any) -> Any:
+        instance = self._made_of(self._lift_fields(raw))
+        details = split_details(raw)[1]
+        if details and self.attributes is not None:
+            for name, item in details.get("attributes", {}).items():
+                instance.__dict__[name] = ANY.lift(item)
+        return instance
+
+    def _made_of(self, values: dict[str, Any]) -> Any:
+        """Return an instance whose fields have these values, whatever its hook does."""
+        if not self.hooked:
+            return self._build(values)
+        plains = dict(zip(self.names, self.plains, strict=True))
+        copies = {
+            name: _copy_of(item) for name, item in values.items() if type(item) not in plains[name]
+        }
+        instance = self._build(values)
+        for name, item in values.items():
+            # The same object if it can be: the hook may have kept it elsewhere, as in an index.
+            is_changed = name in copies and copies[name] != item
+            self._put(instance, name, copies[name] if is_changed else item)
+        return instance
+
+    def _put(self, instance: Any, name: str, item: Any) -> None:
+        object.__setattr__(instance, name, item)
+
+    def _lift_fields(self, raw: Any) -> dict[str, Any]:
+        members = as_object(raw, self.label)
+        out: dict[str, Any] = {}
+        for field, plan in zip(self.fields, self.plans, strict=True):
+            item = members.get(field.key, _UNSET)
+            if item is not _UNSET:
+                try:
+                    out[field.name] = plan.lift(item)
+                except Unfit as unfit:
+                    raise unfit.at(f".{field.name}") from None
+            elif field.required:
+                raise Unfit(f"{self.label} lacks the required field {field.key!r}")
+        return out
+
+    def _build(self, values: dict[str, Any]) -> Any:
+        # As msgspec does: the constructor is user code and may ask for other arguments.
+        instance = object.__new__(self.cls)
+        for field in self.fields:
+            if field.name in values:
+                item = values[field.name]
+            elif field.factory is not _UNSET:
+                item = field.factory()
+            else:
+                item = copy.copy(field.default)
+            object.__setattr__(instance, field.name, item)
+        for hook in _HOOKS:
+            if hasattr(instance, hook):
+                getattr(instance, hook)()
+        return instance
+
+
+class StructPlan(ObjectPlan):
+    """A msgspec Struct, whose own config says how it is written."""
+
+    __slots__ = ("config", "omits")
+
+    def __init__(self, label: str, cls: Any) -> None:
+        super().__init__(label, cls)
+        self.config = cls.__struct_config__
+        if self.config.array_like:
+            self.kinds = ARRAY
+        self.omits = self.config.omit_defaults and not self.config.array_like
+
+    def lower(self, value: Any) -> Any:
+        lowered = super().lower(value)
+        if not self.omits:
+            return lowered
+        # A default that is left out would be that of the code that reads, which may be newer.
+        config = self.config
+        tag = {} if config.tag is None else {config.tag_field: config.tag}
+        struct, details = split_details(lowered)
+        members = tag | {f.key: getattr(struct, f.name) for f in self.fields}
+        return members if details is None else with_details(members, details)
+
+    def _rewritten(self, value: Any, values: tuple[Any, ...], changed: dict[str, Any]) -> Any:
+        # A copy keeps renames, tags and array form in msgspec's hands.
+        clone = copy.copy(value)
+        for name, item in changed.items():
+            msgspec.structs.force_setattr(clone, name, item)
+        return clone
+
+    def _lift_fields(self, raw: Any) -> dict[str, Any]:
+        tag, tag_field = self.config.tag, self.config.tag_field
+        if self.config.array_like:
+            items = as_array(raw, self.label)
+            if tag is not None:
+                if items[:1] != [tag]:
+                    raise Misfit(f"expected {self.label} with tag {tag!r}")
+                items = items[1:]
+            raw = dict(zip((f.key for f in self.fields), items, strict=False))
+        elif tag is not None and as_object(raw, self.label).get(tag_field, tag) != tag:
+            raise Misfit(f"expected {self.label} with tag {tag!r}")
+        return super()._lift_fields(raw)
+
+    def _put(self, instance: Any, name: str, item: Any) -> None:
+        msgspec.structs.force_setattr(instance, name, item)
+
+    def _build(self, values: dict[str, Any]) -> Any:
+        return self.cls(**values)
+
+
+class TypedDictPlan(ObjectPlan):
+    """A TypedDict: a dict with exactly the declared keys."""
+
+    __slots__ = ()
+
+    def accepts(self, value: Any) -> bool:
+        if not isinstance(value, dict):
+            return False
+        members = cast("dict[Any, Any]", value)
+        return all(
+            not isinstance(plan, Choice) or plan.accepts(members[field.name])
+            if field.name in members
+            else not field.required
+            for field, plan in zip(self.fields, self.plans, strict=True)
+        )
+
+    def lower(self, value: Any) -> Any:
+        members: dict[Any, Any] = value
+        if type(value) is not dict:
+            members = plain_dict(self, value)
+        out: dict[str, Any] = {}
+        for name, plan, field in zip(self.names, self.plans, self.fields, strict=True):
+            if name in members:
+                try:
+                    out[name] = plan.lower(members[name])
+                except Unfit as unfit:
+                    raise unfit.at(f"[{name!r}]") from None
+            elif field.required:
+                raise Misfit(f"{self.label} lacks the required key {name!r}")
+        for key in members:
+            if key not in out:
+                raise Misfit(f"{self.label} does not declare the key {key!r:.80}; it would be lost")
+        if list(out) != list(members) and writes_exactly():
+            return {key: out[key] for key in members}
+        return out
+
+    def lift(self, raw: Any) -> Any:
+        values = self._lift_fields(raw)
+        return {key: values[key] for key in as_object(raw, self.label) if key in values}
+
+
+def _copy_of(item: Any) -> Any:
+    try:
+        return copy.deepcopy(item)
+    except Exception:  # It holds something that its own hook has made, such as a lock.
+        return item
+
+
+def _getter(names: tuple[str, ...]) -> Callable[[Any], tuple[Any, ...]]:
+    if not names:
+        return lambda value: ()
+    if len(names) == 1:
+        one = attrgetter(names[0])
+        return lambda value: (one(value),)
+    return attrgetter(*names)

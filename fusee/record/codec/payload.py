@@ -1,0 +1,329 @@
+"""Codecs: values to payload bytes and back, exactly or not at all.
+
+A payload is JSON, so that any tool can show it; `None` is no bytes at all. What the code
+of a workflow receives is always what a replay would decode, never the object that went
+in: so `roundtrip` returns both. Immutable scalars are their own decoding and take a
+direct path. The rules for every type are in docs/internals/payloads.md.
+
+`where` names the value in errors, for example "result of step 'fetch'".
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+
+from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
+from fusee.base.exits import pass_on_exit
+from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.record.codec import schema
+from fusee.record.codec.converters import Converter, add_converter
+from fusee.record.codec.exact import EXACT_MARK, MARK, plain_payload, writes_exactly
+from fusee.record.codec.hints import label as label_of
+from fusee.record.codec.plan import Plan, Unfit, reachable
+from fusee.record.codec.scalars import SCALAR_PLANS, write
+from fusee.record.codec.tags import ANY
+from fusee.record.failure.recorded import repr_of, text_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    _Read = Callable[[bytes | memoryview], Any]
+
+T = TypeVar("T")
+
+_OBJECT_MARK = b'{"$fusee":["object",'
+_read_plain = msgspec.json.Decoder().decode
+
+
+class Codec:
+    """How values of one annotation are stored. Made by `codec_for`.
+
+    `encode(value) -> bytes` raises `EncodeError` or `PayloadTooLarge`;
+    `decode(data) -> value` raises `DecodeError`; `roundtrip(value)` is both, with the
+    errors of `encode`.
+    """
+
+    __slots__ = ("annotation", "decode", "encode", "label", "plan", "roundtrip", "where")
+
+    def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
+        self.annotation = annotation
+        self.label = label_of(annotation)
+        self.plan = plan
+        self.where = where
+        self.encode = _encoder(plan, where, limit)
+        read = _reader(annotation, plan)
+        read_tagged = _tagged_reader(read, plan)
+        self.decode = _decoder(read, read_tagged, plan, self.label, where)
+        self.roundtrip = _roundtripper(read, read_tagged, plan, where, limit)
+
+    def __repr__(self) -> str:
+        return f"<Codec of {self.label} for {self.where}>"
+
+
+def codec_for(annotation: Any, *, where: str, limit: int = PAYLOAD_BYTES_MAX) -> Codec:
+    """Return the codec of an annotation; `inspect.Parameter.empty` and Any are the same.
+
+    Raises `EncodeError` if no value of the annotation could be stored, or if a stored
+    value could be read in two ways.
+    """
+    try:
+        return _cached_codec(annotation, where, limit)
+    except TypeError as exc:
+        if isinstance(exc, EncodeError):
+            raise
+        return _make_codec(annotation, where, limit)  # unhashable metadata in Annotated
+
+
+def _make_codec(annotation: Any, where: str, limit: int) -> Codec:
+    try:
+        plan = schema.plan_of(annotation)
+    except Unfit as unfit:
+        raise EncodeError(f"{where}: {unfit}") from unfit
+    except RecursionError as exc:
+        raise EncodeError(
+            f"{where}: the annotation refers to itself through a type alias; use a class, or Any"
+        ) from exc
+    return Codec(annotation, plan, where, limit)
+
+
+_cached_codec = lru_cache(maxsize=4096)(_make_codec)
+
+
+def forget_codecs() -> None:
+    """Let go of what was worked out for classes that may be gone; it is worked out again.
+
+    For who makes the same classes over and over, as a simulator does that imports modules anew.
+    """
+    _cached_codec.cache_clear()
+    schema.forget_plans()
+
+
+def register_classes(annotation: Any, *, where: str) -> None:
+    """Allow the classes that an annotation reaches in values without annotation.
+
+    Call it for what is registered before any run goes on: a class known only since some
+    step was called once would be unknown to the replay.
+    """
+    try:
+        schema.register(annotation)
+    except Unfit as unfit:
+        raise EncodeError(f"{where}: {unfit}") from unfit
+
+
+def register_type(
+    cls: type[T],
+    *,
+    encode: Callable[[T], Any],
+    decode: Callable[[Any], T],
+    stored_as: Any = Any,
+) -> None:
+    """Tell Fusee how to store instances of a class.
+
+        fusee.register_type(Fraction, encode=str, decode=Fraction, stored_as=str)
+
+    The class then works in annotations, in values without annotation and in the attributes of
+    exceptions. Register it when its module is imported, before any workflow that uses it is
+    defined, and in every process that reads the values. Subclasses are not covered.
+
+    Args:
+        cls: The class. A second call for the same class replaces the first.
+        encode: Returns a storable value for an instance.
+        decode: Returns an instance for such a value. It also runs on every replay, so it must be
+            deterministic, and it must keep reading what older versions of `encode` returned.
+        stored_as: The type that `encode` returns, as an annotation.
+
+    Raises:
+        TypeError: If `cls` is not a class or is a built-in type that Fusee stores itself, or if
+            `encode` or `decode` is not callable.
+        EncodeError: If values of `stored_as` cannot be stored.
+    """
+    given: Any = cls
+    if not isinstance(given, type) or not callable(encode) or not callable(decode):
+        raise TypeError("register_type takes a class, and functions for `encode` and `decode`")
+    if cls in SCALAR_PLANS or cls in (object, list, tuple, dict, set, frozenset):
+        raise TypeError(f"Fusee stores {cls.__name__} itself; register a subclass or a wrapper")
+    where = f"stored_as of {cls.__qualname__}"
+    add_converter(Converter(cls, encode, decode, codec_for(stored_as, where=where).plan))
+    forget_codecs()
+    register_classes(cls, where=where)
+
+
+# ---------------------------------------------------------------- the three functions
+
+
+def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
+    plain, lower = plan.plain, plan.lower
+
+    def encode(value: Any) -> bytes:
+        """Return the payload of `value`."""
+        try:
+            if type(value) not in plain:
+                value = lower(value)
+            if value is None:
+                return b""
+            data = write(value)
+        except BaseException as exc:
+            pass_on_exit(exc)
+            raise encode_error(exc, where) from exc
+        if len(data) > limit:
+            raise too_large(len(data), limit, where)
+        return data
+
+    return encode
+
+
+def _reader(annotation: Any, plan: Plan) -> _Read:
+    decoder = schema.decoder_of(annotation, plan)
+    if decoder is None:
+        return lambda data: plan.lift(_read_plain(data))
+    native = decoder.decode
+    nodes = reachable(plan)
+    is_open, is_hooked = any(node.open for node in nodes), any(node.hooked for node in nodes)
+    if not (is_open or is_hooked):
+        return native
+
+    def read(data: bytes | memoryview) -> Any:
+        if not is_open or MARK not in bytes(data):
+            value = native(data)  # In any case: nobody else checks constraints.
+            if not is_hooked:
+                return value
+        return plan.lift(_read_plain(data))
+
+    return read
+
+
+def _tagged_reader(read: _Read, plan: Plan) -> _Read:
+    """Return the reader of payloads that may hold tags, which msgspec does not understand."""
+    nodes = reachable(plan)
+    is_constrained = any(node.constrained for node in nodes)
+    is_open = any(node.open for node in nodes)
+
+    def read_tagged(view: bytes | memoryview) -> Any:
+        data = bytes(view)
+        if _OBJECT_MARK in data and not is_open and writes_exactly():
+            # An object was written without annotation, as for a signal that is sent by its name.
+            # A class would take the tag for an unknown field, and give every field its default.
+            with suppress(Unfit):
+                data = write(plan.lower(ANY.lift(_read_plain(data))))
+        if EXACT_MARK not in data:
+            return read(data)
+        if is_constrained and MARK not in (plain := plain_payload(data)):
+            read(plain)
+        return plan.lift(_read_plain(data))
+
+    return read_tagged
+
+
+def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str) -> _Read:
+    def decode(data: bytes | memoryview) -> Any:
+        """Return the value of a payload."""
+        try:
+            return read_tagged(data) if MARK in bytes(data) else read(data or b"null")
+        except BaseException as exc:
+            pass_on_exit(exc)
+            raise _decode_error(exc, data, plan, label, where) from exc
+
+    return decode
+
+
+def _roundtripper(
+    read: _Read, read_tagged: _Read, plan: Plan, where: str, limit: int
+) -> Callable[[Any], tuple[bytes, Any]]:
+    plain, lower = plan.plain, plan.lower
+
+    def roundtrip(value: Any) -> tuple[bytes, Any]:
+        """Return the payload of `value` and what it decodes to."""
+        immutable = type(value) in plain
+        try:
+            lowered = value if immutable else lower(value)
+            data = b"" if lowered is None else write(lowered)
+        except BaseException as exc:
+            pass_on_exit(exc)
+            raise encode_error(exc, where) from exc
+        if len(data) > limit:
+            raise too_large(len(data), limit, where)
+        if immutable:
+            return data, value
+        try:
+            return data, read_tagged(data) if MARK in data else read(data or b"null")
+        except BaseException as exc:
+            pass_on_exit(exc)
+            if isinstance(exc, MemoryError):
+                raise
+            text = _why_unread(exc, data, plan)
+            raise EncodeError(f"{where}: the value would not come back: {text}") from exc
+
+    return roundtrip
+
+
+# ---------------------------------------------------------------- errors
+
+
+def encode_error(exc: BaseException, where: str) -> Exception:
+    """Return the error to raise for what went wrong while encoding."""
+    if isinstance(exc, MemoryError):
+        return exc
+    if isinstance(exc, UnicodeEncodeError):
+        text = (
+            "the text holds a lone surrogate, which is no Unicode; "
+            "store bytes from .encode('utf-8', 'surrogateescape')"
+        )
+    elif isinstance(exc, RecursionError):
+        text = "the value refers to itself or is nested too deeply; flatten it"
+    elif isinstance(exc, ValueError) and "integer string conversion" in text_of(exc):
+        text = "the int has too many digits to be written as text; store it as bytes or hex"
+    else:
+        text = _said_by(exc)
+    return EncodeError(f"{where}: {text}")
+
+
+def _said_by(exc: BaseException) -> str:
+    """Return the text of an error; of one that is no `Exception`, the class says more."""
+    return text_of(exc) if isinstance(exc, Exception) else repr_of(exc)
+
+
+def large_payload(what: str, size: int) -> str:
+    """Return the warning about a payload that is allowed but slow to carry around."""
+    return (
+        f"{what} is {size:,} bytes; every replica keeps it for as long as its run, so put large "
+        "documents into a store of their own and pass their key"
+    )
+
+
+def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:
+    """Return the error for a payload over the limit."""
+    return PayloadTooLarge(
+        f"{where} is {size} bytes, over the limit of {limit}; "
+        "store it elsewhere and pass a reference",
+        size=size,
+        limit=limit,
+        where=where,
+    )
+
+
+def _decode_error(
+    exc: BaseException, data: bytes | memoryview, plan: Plan, label: str, where: str
+) -> Exception:
+    if isinstance(exc, MemoryError):
+        return exc
+    return DecodeError(f"{where}: cannot be read as {label}: {_why_unread(exc, data, plan)}")
+
+
+def _why_unread(exc: BaseException, data: bytes | memoryview, plan: Plan) -> str:
+    text = _said_by(exc)
+    if isinstance(exc, RecursionError):
+        text = "nested too deeply"
+    elif isinstance(exc, msgspec.ValidationError):
+        # msgspec names neither enum nor class; the slow way finds both, if it fails too.
+        try:
+            plan.lift(_read_plain(data or b"null"))
+        except Unfit as unfit:
+            text = str(unfit)
+        except BaseException as raised:
+            pass_on_exit(raised)
+            text = text_of(exc)
+    return text

@@ -1,0 +1,300 @@
+"""The plan of pydantic v2 models and of pydantic's other types.
+
+Pydantic writes and reads the value. Its JSON has traps: NaN becomes null, sets come in hash order,
+and much of a model's state is left out. So the writer reads every value back once. From format
+level 3 on it stores the differences as a patch; below that level it refuses those that `==` sees.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from datetime import datetime
+from enum import Enum
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
+
+import msgspec
+
+from fusee.record.codec import hints
+from fusee.record.codec.containers import OBJECT
+from fusee.record.codec.exact import (
+    EXACT_MARK,
+    plain_tree,
+    split_details,
+    with_details,
+    writes_exactly,
+)
+from fusee.record.codec.model_patches import Patcher, field_value
+from fusee.record.codec.plan import Misfit, Plan, Unfit, class_of, describe
+from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
+from fusee.record.codec.tags import ALL_KINDS, ANY
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+_FORMS = ("json", "names", "python")
+"""The forms that a writer tries, in order. Only the first exists below format level 3.
+
+"json" is pydantic's usual JSON. "names" uses field names, for models that do not read the aliases
+they write. "python" is the dump in Python mode with tags, for what JSON cannot hold, such as bytes.
+"""
+_SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": "array"}
+
+
+class PydanticPlan(Plan):
+    """A type that pydantic serializes and validates."""
+
+    __slots__ = ("by_alias", "patcher")
+
+    by_alias: bool
+    patcher: Patcher
+
+    def _core(self) -> tuple[Any, Any]:
+        """Return the serializer and the validator."""
+        raise NotImplementedError
+
+    def lower(self, value: Any) -> Any:
+        failures: list[Exception] = []
+        for form in _FORMS:
+            try:
+                data = self._write(value, form)
+                patch = self.patcher.diff(value, self._read(data, form))
+            except Exception as exc:
+                failures.append(exc)
+                continue
+            if form != "json":
+                patch["form"] = form
+            if patch or EXACT_MARK in data:  # A user's data may look like a tag.
+                return with_details(msgspec.Raw(data), patch)
+            return msgspec.Raw(data)
+        named = [failure for failure in failures if isinstance(failure, Unfit)]
+        raise named[0] if named else self._does_not_survive(failures[0]) from failures[0]
+
+    def lift(self, raw: Any) -> Any:
+        plain, patch = split_details(raw)
+        data = write(plain)
+        if patch is None and EXACT_MARK in data:  # written with another annotation
+            data = write(plain_tree(plain))
+        try:
+            value = self._read(data, patch.get("form", "json") if patch else "json")
+        except Exception as exc:
+            raise Unfit(f"expected {self.label}: {exc}") from exc
+        return self.patcher.apply(value, patch) if patch else value
+
+    def _write(self, value: Any, form: str) -> bytes:
+        dump = self._core()[0].to_python
+        options = {
+            "by_alias": self.by_alias and form == "json",
+            "round_trip": True,
+            "warnings": False,
+        }
+        try:
+            python = dump(value, mode="python", **options)
+        except TypeError:  # A set of models has no such dump, because dicts are not hashable.
+            if form == "python" or not writes_exactly():
+                raise
+            python = None
+        if form == "python":
+            return write(ANY.lower(_simplify(python)))
+        return write(self._ordered(_settle(python, dump(value, mode="json", **options))))
+
+    def _ordered(self, written: Any) -> Any:
+        return written
+
+    def _read(self, data: bytes, form: str) -> Any:
+        validator = self._core()[1]
+        if form == "json":
+            return validator.validate_json(data)
+        if form == "names":
+            return validator.validate_json(data, by_alias=False, by_name=True)
+        python = ANY.lift(msgspec.json.decode(data))
+        return validator.validate_python(python, strict=False, by_alias=False, by_name=True)
+
+    def _does_not_survive(self, exc: Exception) -> Unfit:
+        return Unfit(f"{self.label} does not survive its own JSON: {exc}")
+
+
+class AdapterPlan(PydanticPlan):
+    """An annotation that only pydantic understands, such as `HttpUrl`. Raises `Unfit`."""
+
+    __slots__ = ("adapter",)
+
+    def __init__(self, label: str, annotation: Any, patcher: Patcher) -> None:
+        try:
+            self.adapter = import_module("pydantic").TypeAdapter(annotation)
+        except Exception as exc:
+            raise Unfit(f"{label} cannot be stored: {exc}") from exc
+        try:
+            kinds = frozenset(
+                (_SCHEMA_KINDS[self.adapter.json_schema(mode="serialization")["type"]],)
+            )
+        except Exception:  # It has several kinds, or no JSON schema.
+            kinds = ALL_KINDS - NULL
+        super().__init__(label, kinds, native=False)
+        self.by_alias = True
+        self.patcher = patcher
+
+    def _core(self) -> tuple[Any, Any]:
+        return self.adapter.serializer, self.adapter.validator
+
+    def accepts(self, value: Any) -> bool:
+        try:
+            self.adapter.validate_python(value, strict=True)
+        except Exception:
+            return False
+        return True
+
+
+class ModelPlan(PydanticPlan):
+    """A pydantic model, which may be a row of SQLModel."""
+
+    __slots__ = ("cls", "is_row")
+
+    def __init__(
+        self, label: str, cls: Any, root_kinds: frozenset[str] | None, patcher: Patcher
+    ) -> None:
+        super().__init__(label, root_kinds or OBJECT)
+        config: Mapping[str, Any] = cls.model_config
+        self.cls = cls
+        self.by_alias = not (config.get("populate_by_name") or config.get("validate_by_name"))
+        self.is_row = bool(config.get("table"))
+        self.patcher = patcher
+
+    def _core(self) -> tuple[Any, Any]:
+        # Looked up each time: pydantic replaces both when it resolves forward references.
+        return self.cls.__pydantic_serializer__, self.cls.__pydantic_validator__
+
+    def _fields(self) -> dict[str, Any]:
+        fields = self.cls.model_fields.items()
+        return {(f.alias or name) if self.by_alias else name: f for name, f in fields}
+
+    @property
+    def keys(self) -> frozenset[str]:
+        """All JSON names, by which a union tells classes apart."""
+        return frozenset(self._fields())
+
+    @property
+    def required(self) -> frozenset[str]:
+        """The JSON names that must be there."""
+        return frozenset(key for key, field in self._fields().items() if field.is_required())
+
+    @property
+    def literals(self) -> dict[str, frozenset[bytes]]:
+        """The JSON values that each `Literal` field allows."""
+        return {
+            key: frozenset(map(write, get_args(field.annotation)))
+            for key, field in self._fields().items()
+            if get_origin(field.annotation) is Literal and not field.exclude
+        }
+
+    def accepts(self, value: Any) -> bool:
+        cls = class_of(value)
+        # `Page(items=[...])` and `Page[Item](items=[...])` are equal for pydantic.
+        is_unspecified = (
+            hints.generic_model(cls) is self.cls or hints.generic_model(self.cls) is cls
+        )
+        return cls is self.cls or (is_unspecified and writes_exactly())
+
+    def lower(self, value: Any) -> Any:
+        if type(value) is not self.cls and not self.accepts(value):
+            if isinstance(value, self.cls):
+                raise Misfit(f"expected exactly {self.label}, got its subclass {describe(value)}")
+            raise self.misfit(value)
+        if not writes_exactly():
+            return self._lower_without_patch(value)
+        if self.is_row:
+            for name in self.cls.model_fields:
+                field_value(value, name)  # A commit expires the fields, and the dump omits those.
+        return super().lower(value)
+
+    def _ordered(self, written: Any) -> Any:
+        # SQLAlchemy loads a row's fields in an order that differs between processes.
+        if self.is_row and writes_exactly():
+            return {key: written[key] for key in (*self._fields(), *written) if key in written}
+        return written
+
+    def _lower_without_patch(self, value: Any) -> Any:
+        """Write and refuse what format levels 1 and 2 do, so that their runs replay unchanged."""
+        try:
+            data = self._write(value, "json")
+            again = self._read(data, "json")
+        except Unfit:
+            raise
+        except Exception as exc:
+            raise self._does_not_survive(exc) from exc
+        if value.__dict__ != again.__dict__:
+            self._compare_fields(value, again)
+        if getattr(value, "__pydantic_extra__", None) != getattr(again, "__pydantic_extra__", None):
+            raise Unfit(f"the extra fields of {self.label} would come back changed")
+        return with_details(data, {}) if EXACT_MARK in data else msgspec.Raw(data)
+
+    def _compare_fields(self, value: Any, again: Any) -> None:
+        for name, field in self.cls.model_fields.items():
+            old, new = getattr(value, name), getattr(again, name)
+            if field.exclude or old == new:
+                continue
+            # In the repeated hour of a zone, equal instants of two zones compare unequal.
+            if isinstance(old, datetime) and old.timestamp() == new.timestamp():
+                continue
+            raise Unfit(f"it would come back with another value from {self.label}'s JSON").at(
+                f".{name}"
+            )
+
+
+def read_model(cls: Any, raw: Any) -> Any:
+    """Return the model that JSON without `exact` tags stands for. Raises `Unfit`."""
+    try:
+        return cls.__pydantic_validator__.validate_json(write(raw))
+    except Exception as exc:
+        raise Unfit(f"expected {cls.__qualname__}: {exc}") from exc
+
+
+def _simplify(value: Any) -> Any:
+    """Return a dump in Python mode as JSON values, except for what JSON cannot hold."""
+    cls = class_of(value)
+    to_json = import_module("pydantic_core").to_jsonable_python
+    if issubclass(cls, dict):
+        keys = to_json(dict.fromkeys(value))
+        return dict(zip(keys, map(_simplify, value.values()), strict=True))
+    if issubclass(cls, (list, tuple, deque)):
+        return [_simplify(item) for item in value]
+    if issubclass(cls, (set, frozenset)):
+        return sorted(map(_simplify, value), key=write)
+    if issubclass(cls, Enum):
+        return _simplify(value.value)
+    if cls in (bytes, bytearray, float, datetime):
+        return value
+    return value if hasattr(cls, "__next__") else _jsonable(to_json, value)
+
+
+def _jsonable(to_json: Any, value: Any) -> Any:
+    try:
+        return to_json(value)
+    except ValueError:  # It may be a numpy scalar, or have a converter.
+        return value
+
+
+def _settle(value: Any, written: Any) -> Any:
+    """Return `written`, the JSON form of `value`, with sets in the order of their encodings."""
+    cls = class_of(value)
+    if issubclass(cls, float):
+        if not math.isfinite(value) and not isinstance(written, str):
+            raise Unfit(NOT_FINITE)
+    elif issubclass(cls, datetime):
+        if value.utcoffset() is None:
+            raise Unfit(NAIVE)
+    elif isinstance(written, list) and issubclass(cls, (list, tuple, set, frozenset)):
+        items = _settle_items(value, cast("list[Any]", written))
+        if issubclass(cls, (set, frozenset)):
+            items.sort(key=write)
+        return items
+    elif isinstance(written, dict) and issubclass(cls, dict):
+        members = cast("dict[str, Any]", written)
+        items = _settle_items(value.values(), members.values())
+        return dict(zip(members, items, strict=False))
+    return cast("Any", written)
+
+
+def _settle_items(values: Iterable[Any], written: Iterable[Any]) -> list[Any]:
+    return [_settle(v, w) for v, w in zip(values, written, strict=False)]

@@ -1,0 +1,459 @@
+"""From annotation to plan. What cannot be stored is refused here, at registration.
+
+The table of types is in docs/internals/payloads.md. Unions are told apart by the kind of
+JSON their members are. Classes in a union are told apart by their tags, by a `Literal` field, or
+by required fields that the others do not have. A union that could be read in two ways is refused:
+at some later call it would fail or, worse, succeed as the wrong class.
+"""
+
+from __future__ import annotations
+
+import collections
+import collections.abc as cabc
+import copy
+import inspect
+import types
+import typing
+from enum import Enum
+from itertools import combinations
+from typing import Any, Literal, TypeVar, Union, get_args, get_origin
+
+import msgspec
+
+from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
+from fusee.record.codec import hints
+from fusee.record.codec.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
+from fusee.record.codec.converters import Converter, converter_for, plain_class
+from fusee.record.codec.model_patches import Patcher
+from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
+from fusee.record.codec.plan import (
+    CONTEXT_STAYS,
+    NOTHING,
+    Plan,
+    Unfit,
+    class_of,
+    is_context,
+    reachable,
+)
+from fusee.record.codec.pydantic_models import AdapterPlan, ModelPlan, read_model
+from fusee.record.codec.scalars import (
+    INT,
+    SCALAR_PLANS,
+    Choice,
+    EnumScalar,
+    FloatScalar,
+    Scalar,
+    kind_of,
+    read_text_form,
+    write,
+)
+from fusee.record.codec.subclasses import SubclassPlan
+from fusee.record.codec.tags import ANY, AnyPlan, know
+
+_LISTS = {
+    list: (list,),
+    cabc.Sequence: (list, tuple),
+    cabc.MutableSequence: (list,),
+    cabc.Collection: (list, tuple),
+    cabc.Iterable: (list, tuple),
+}
+_SETS: dict[Any, tuple[type, tuple[type, ...]]] = {
+    set: (set, (set,)),
+    frozenset: (frozenset, (frozenset,)),
+    cabc.Set: (set, (set, frozenset)),
+    cabc.MutableSet: (set, (set,)),
+}
+_DICTS = (dict, cabc.Mapping, cabc.MutableMapping)
+_INSTEAD: dict[Any, str] = {
+    collections.deque: "list",
+    collections.defaultdict: "dict",
+    collections.OrderedDict: "dict",
+    collections.Counter: "dict[..., int]",
+    cabc.Iterator: "list",
+    cabc.Generator: "list",
+    cabc.AsyncIterable: "list",
+    cabc.AsyncIterator: "list",
+    cabc.AsyncGenerator: "list",
+    memoryview: "bytes",
+    complex: "tuple[float, float]",
+    range: "list[int]",
+}
+
+_UNTYPED = AnyPlan()
+"""Stores values as `ANY` does, for annotations that msgspec would not read as Any."""
+_UNTYPED.native = False
+
+_plans: dict[Any, Plan] = {}
+_PLANS_MAX = 4096
+
+
+def plan_of(annotation: Any) -> Plan:
+    """Return the plan of an annotation. Raises `Unfit` if it cannot be stored."""
+    try:
+        known = _plans.get(annotation)
+    except TypeError:  # unhashable metadata in Annotated
+        return _build_checked(annotation, _Building())
+    if known is None:
+        known = _build_checked(annotation, _Building())
+        if len(_plans) < _PLANS_MAX:
+            _plans[annotation] = known
+    return known
+
+
+_PATCHER = Patcher(plan_of)
+
+
+def forget_plans() -> None:
+    """Let go of the plans of annotations; those in use stay with their codecs."""
+    _plans.clear()
+
+
+def register(annotation: Any) -> None:
+    """Allow the classes that `annotation` reaches in values without annotation."""
+    for plan in reachable(plan_of(annotation)):
+        cls = plan.base if isinstance(plan, (EnumScalar, TuplePlan)) else getattr(plan, "cls", None)
+        if cls is not None and cls is not tuple and not isinstance(plan, TypedDictPlan):
+            know(cls, plan_of(cls))
+
+
+def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
+    """Return msgspec's decoder for the annotation, None if only `lift` can read it."""
+    if not all(node.native for node in reachable(plan)):
+        return None
+    if isinstance(plan, ModelPlan):
+        annotation = plan.cls
+    try:
+        return msgspec.json.Decoder(Any if plan is ANY else annotation, dec_hook=_read_custom)
+    except TypeError:
+        return None
+
+
+def _read_custom(cls: Any, raw: Any) -> Any:
+    # msgspec takes a nested `object` for a custom class. Older runs keep seeing that refusal.
+    if cls is object and write_level() >= FormatLevel.EXACT_PAYLOADS:
+        return raw
+    try:
+        return read_model(cls, raw) if hints.is_pydantic(cls) else read_text_form(cls, raw)
+    except Unfit as unfit:
+        raise ValueError(unfit.text) from None
+
+
+# ---------------------------------------------------------------- building
+
+
+class _Building:
+    """The state of one `plan_of` call."""
+
+    def __init__(self) -> None:
+        self.open: dict[Any, Plan] = {}
+        """The plans of the classes and aliases being built, which may refer to themselves."""
+        self.unions: list[UnionPlan] = []
+        """Unions still to check: a member's fields are not known while it is being built."""
+
+
+def _build_checked(annotation: Any, building: _Building) -> Plan:
+    first = len(building.unions)
+    try:
+        plan = _build(annotation, building)
+        for union in building.unions[first:]:
+            _check_union(union)
+    finally:
+        del building.unions[first:]
+    return plan
+
+
+def _build(annotation: Any, building: _Building) -> Plan:
+    if isinstance(annotation, TypeVar):
+        return _build_variable(annotation, building)
+    inner = hints.unwrap(annotation)
+    if inner is annotation:
+        return _build_type(annotation, building)
+    if hints.is_alias(annotation):
+        return _build_alias(annotation, inner, building)
+    metadata = hints.metadata_of(annotation)
+    if any(map(hints.is_for_pydantic, metadata)):
+        try:
+            plan = _build_checked(inner, building)
+        except Unfit:  # Its discriminator or its serializer may tell pydantic how.
+            return AdapterPlan(hints.label(inner), annotation, _PATCHER)
+    else:
+        plan = _build(inner, building)
+    is_constrained = any(isinstance(extra, msgspec.Meta) for extra in metadata)
+    if is_constrained and plan is not ANY and plan not in building.open.values():
+        # Only msgspec's decoder checks constraints, so no value may take the direct path.
+        plan = copy.copy(plan)
+        plan.plain = NOTHING
+        plan.constrained = True
+    return plan
+
+
+def _build_alias(alias: Any, value: Any, building: _Building) -> Plan:
+    if alias in building.open:
+        return building.open[alias]
+    # Where an alias refers to itself, values are stored as if they had no annotation.
+    building.open[alias] = _UNTYPED
+    try:
+        return (
+            _UNTYPED if value is Any and alias.__name__ == "JsonValue" else _build(value, building)
+        )
+    finally:
+        del building.open[alias]
+
+
+def _build_variable(variable: Any, building: _Building) -> Plan:
+    bound = hints.bound_of(variable)
+    try:
+        plan = _build(bound, building)
+    except Unfit:
+        if not isinstance(bound, type):
+            raise
+        plan = _UNTYPED  # a protocol or an abstract class
+    if plan is _UNTYPED or isinstance(plan, (ObjectPlan, ModelPlan)):
+        return SubclassPlan(get_origin(bound) or bound, plan, plan_of)
+    return plan
+
+
+def _build_type(annotation: Any, building: _Building) -> Plan:
+    if annotation in (Any, object, inspect.Parameter.empty):
+        return ANY
+    if annotation in (None, typing.NoReturn, typing.Never):
+        return SCALAR_PLANS[type(None)]
+    if annotation is typing.LiteralString:
+        return SCALAR_PLANS[str]
+    if isinstance(annotation, type) and annotation in SCALAR_PLANS:
+        return SCALAR_PLANS[annotation]
+    origin = get_origin(annotation) or annotation
+    args = get_args(annotation)
+    if origin in (Union, types.UnionType):
+        return _build_union(annotation, args, building)
+    if origin is Literal:
+        return Choice(args)
+    if isinstance(origin, type):
+        return _build_container(annotation, origin, args, building) or _build_class(
+            annotation, origin, building
+        )
+    if isinstance(annotation, (str, typing.ForwardRef)):
+        raise Unfit(f"the name {hints.label(annotation)!r} stands for no type here; pass the type")
+    raise Unfit(f"{hints.label(annotation)} is not a type that can be stored")
+
+
+def _build_container(
+    annotation: Any, origin: Any, args: tuple[Any, ...], building: _Building
+) -> Plan | None:
+    label = hints.label(annotation)
+    if origin in _LISTS:
+        items = ListPlan(label, _item(args, building), list, _LISTS[origin])
+        items.native = origin is not cabc.Iterable
+        return items
+    if origin in _SETS:
+        base, accepted = _SETS[origin]
+        return SetPlan(label, _item(args, building), base, accepted)
+    if origin in _DICTS:
+        key, value = args or (Any, Any)
+        return _build_dict(label, key, _build(value, building), building)
+    if origin is tuple:
+        if annotation is tuple or args[-1:] == (Ellipsis,):
+            return ListPlan(label, _item(args, building), tuple, (tuple,))
+        plan = TuplePlan(label)
+        plan.items = tuple(_build(arg, building) for arg in args)
+        return plan
+    return None
+
+
+def _item(args: tuple[Any, ...], building: _Building) -> Plan:
+    return _build(args[0], building) if args else ANY
+
+
+def _build_dict(label: str, key: Any, value: Plan, building: _Building) -> Plan:
+    plan = _build(key, building)
+    if isinstance(plan, AnyPlan) or (isinstance(plan, Scalar) and plan.base is str):
+        return DictPlan(label, SCALAR_PLANS[str], None, value)
+    one_kind = len(plan.kinds - {"int"}) <= 1 and not plan.kinds & {"null", "bool"}
+    is_key = isinstance(plan, (Scalar, EnumScalar, Choice)) and plan.native
+    if not (one_kind and is_key):
+        raise Unfit(f"{label}: a {plan.label} cannot be a key in JSON; use a list of pairs")
+    return DictPlan(label, plan, key, value)
+
+
+def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Plan:
+    label = hints.label(annotation)
+    if annotation in building.open:
+        return building.open[annotation]
+    if converter := converter_for(origin):
+        return converter
+    if builtin := plain_class(origin):
+        encode = str.__str__ if builtin is str else origin.item
+        return Converter(origin, encode, origin, SCALAR_PLANS[builtin])
+    if issubclass(origin, Enum):
+        return _build_enum(label, origin)
+    if hints.is_pydantic(origin):
+        return _build_model(label, origin, building)
+    plan: ObjectPlan | TuplePlan
+    if hints.is_named_tuple(origin):
+        plan = TuplePlan(label, origin)
+    elif issubclass(origin, msgspec.Struct):
+        plan = StructPlan(label, origin)
+    elif hints.is_typed_dict(origin):
+        plan = TypedDictPlan(label, origin)
+    elif hints.is_dataclass(origin) or hints.is_attrs(origin):
+        plan = ObjectPlan(label, origin)
+    elif hints.is_for_pydantic(origin):
+        return AdapterPlan(label, annotation, _PATCHER)
+    else:
+        raise _unsupported(label, origin)
+    building.open[annotation] = plan
+    try:
+        _complete(plan, annotation, building)
+    finally:
+        del building.open[annotation]
+    return plan
+
+
+def _build_model(label: str, cls: Any, building: _Building) -> Plan:
+    if not getattr(cls, "__pydantic_root_model__", False):
+        return ModelPlan(label, cls, None, _PATCHER)
+    building.open[cls] = _UNTYPED
+    try:
+        kinds = _build_checked(cls.model_fields["root"].annotation, building).kinds
+    except Unfit:  # Only pydantic can store it.
+        kinds = ANY.kinds
+    finally:
+        del building.open[cls]
+    return ModelPlan(label, cls, kinds, _PATCHER)
+
+
+def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, building: _Building) -> None:
+    try:
+        fields = hints.fields_of(annotation)
+    except TypeError as exc:
+        raise Unfit(str(exc)) from exc
+    plans: list[Plan] = []
+    for field in fields:
+        try:
+            plans.append(_build(field.annotation, building))
+        except Unfit as unfit:
+            raise unfit.at(f".{field.name}") from None
+    if isinstance(plan, ObjectPlan):
+        plan.complete(fields, tuple(plans))
+    else:
+        plan.items = tuple(plans)
+        plan.names = tuple(f.name for f in fields)
+        plan.defaults = tuple(f.default for f in fields if not f.required)
+
+
+def _unsupported(label: str, origin: type[Any]) -> Unfit:
+    if origin in _INSTEAD:
+        return Unfit(f"{label} cannot be stored; annotate {_INSTEAD[origin]}")
+    if issubclass(origin, BaseException):
+        return Unfit(f"{label} is an exception; raise it instead of returning it")
+    if is_context(origin):
+        return Unfit(f"it is {CONTEXT_STAYS}")
+    return Unfit(
+        f"{label} cannot be stored; use a dataclass, a msgspec Struct, a pydantic model "
+        "or plain data, or tell Fusee how to store it with fusee.register_type"
+    )
+
+
+# ---------------------------------------------------------------- unions
+
+
+def _build_union(annotation: Any, args: tuple[Any, ...], building: _Building) -> Plan:
+    label = hints.label(annotation)
+    members: list[Plan] = []
+    for arg in args:
+        plan = _build(arg, building)
+        if isinstance(plan, AnyPlan):
+            return plan
+        members.extend(plan.members if isinstance(plan, UnionPlan) else (plan,))
+    members = list(dict.fromkeys(members))
+    union = UnionPlan(label, members)
+    building.unions.append(union)
+    return union
+
+
+def _check_union(union: UnionPlan) -> None:
+    members = [m.base_plan if isinstance(m, SubclassPlan) else m for m in union.members]
+    for one, other in combinations(members, 2):
+        if not _distinct(one, other):
+            raise Unfit(
+                f"{union.label} is ambiguous: {one.label} and {other.label} look alike in JSON; "
+                "use classes that have a Literal field with different values"
+            )
+
+
+def _distinct(one: Plan, other: Plan) -> bool:
+    common = one.kinds & other.kinds
+    if common == INT and (isinstance(one, FloatScalar) or isinstance(other, FloatScalar)):
+        return True  # floats are always written with a point or exponent
+    if not common:
+        return True
+    if isinstance(one, Choice):
+        return _reads_alike(one, other)
+    if isinstance(other, Choice):
+        return _reads_alike(other, one)
+    if isinstance(one, StructPlan) and isinstance(other, StructPlan):
+        a, b = one.config, other.config
+        if a.tag is not None and b.tag is not None and a.tag_field == b.tag_field:
+            return bool(a.tag != b.tag)
+    classes = (ObjectPlan, ModelPlan)
+    if common == OBJECT and isinstance(one, classes) and isinstance(other, classes):
+        theirs = other.literals
+        if any(key in theirs and not ours & theirs[key] for key, ours in one.literals.items()):
+            return True
+        return bool(one.required - other.keys) and bool(other.required - one.keys)
+    return False
+
+
+def _reads_alike(choice: Choice, other: Plan) -> bool:
+    """Return whether `other` reads each value of a Literal as that same value, or not at all."""
+    for value, written in zip(choice.values, choice.written, strict=True):
+        try:
+            read = other.lift(written)
+        except Unfit:
+            continue
+        if type(read) is not type(value) or read != value:
+            return False
+    return True
+
+
+# ---------------------------------------------------------------- enums
+
+
+def _build_enum(label: str, cls: type[Enum]) -> Plan:
+    kinds = {class_of(member.value) for member in cls}
+    if not kinds:
+        raise Unfit(f"enum {label} has no members")
+    if kinds in ({str}, {int}):
+        return EnumScalar(cls)
+    return MixedEnum(label, cls)
+
+
+class MixedEnum(EnumScalar):
+    """An Enum of other values, which msgspec cannot read; written as if without annotation."""
+
+    __slots__ = ("by_value",)
+
+    def __init__(self, label: str, base: type[Enum]) -> None:
+        self.base = base
+        self.by_value: dict[bytes, Enum] = {}
+        kinds: set[str] = set()
+        for member in base:
+            try:
+                lowered = self.lower(member)
+            except Unfit as unfit:
+                raise Unfit(f"enum {label} cannot be stored: {unfit}") from None
+            kinds.add(kind_of(lowered))
+            self.by_value[write(lowered)] = member
+        Plan.__init__(self, label, frozenset(kinds), native=False)
+
+    def lower(self, value: Any) -> Any:
+        if not isinstance(value, self.base):
+            raise self.misfit(value)
+        # The JSON only identifies the member, so it is the same at every format level.
+        return call_at_level(INITIAL_LEVEL, ANY.lower, value.value)
+
+    def lift(self, raw: Any) -> Any:
+        try:
+            return self.by_value[write(raw)]
+        except KeyError:
+            raise Unfit(f"{raw!r:.80} is not a value of enum {self.label}") from None

@@ -1,0 +1,632 @@
+"""One call as one payload: the arguments by name, checked against the function's types.
+
+    {"order": {...}, "retries": 3, "*": [...], "**": {...}}
+
+Names, not positions: a parameter may move, and one that was added later takes its
+default when an old call is read. No arguments are no bytes. A workflow's defaults are
+written with the call, since a deploy that changes one must not change runs in progress.
+
+Steps run later than they are called, after the record of the call is durable, so what
+they receive must not follow later changes: `snapshot_call` returns what the record says.
+A step receives the arguments that its caller passed and no others, and a keyword stays a keyword.
+So a step may have parameters of any type, as long as no argument is passed for them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import functools
+import inspect
+import sys
+import types
+import typing
+from collections import abc
+from inspect import Parameter
+from operator import itemgetter
+from typing import TYPE_CHECKING, Any, get_args, get_origin
+
+import msgspec
+
+from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
+from fusee.base.exits import pass_on_exit
+from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
+from fusee.record.codec.plan import Misfit, Unfit, class_of
+from fusee.record.codec.scalars import write
+from fusee.record.codec.tags import ANY
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+_VAR_POSITIONAL = "*"
+_VAR_KEYWORD = "**"
+_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+_NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
+_LAYERS_MAX = 100
+"""Ends the search through a proxy object that has every attribute, `__wrapped__` too."""
+_AWAITABLE_NAMES = ("Future", "Task")
+_read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_value_of = itemgetter(1)
+_Placed = list[tuple["_Param", Any]]
+Layout = dict[str, bool]
+"""How a call passes its arguments: for each key of its payload, whether by position."""
+
+
+class _Param(msgspec.Struct, frozen=True):
+    name: str
+    key: str
+    kind: Any
+    default: Any
+    annotated: bool
+    codec: Codec
+    index: int
+    """Place among the positional parameters, -1 for the others."""
+    refusal: str = ""
+    """Why no value but None may be passed: the annotation cannot be stored, or resolved."""
+
+
+class _HiddenDefault:
+    """Stands for a step's default in messages, since a `partial` may have bound a password."""
+
+    def __repr__(self) -> str:
+        return "..."
+
+
+def name_of(fn: Any) -> str:
+    """Return the name of a callable: of what a partial wraps, of a callable object's class."""
+    while isinstance(fn, functools.partial):
+        fn = fn.func
+    name = getattr(fn, "__qualname__", None)
+    return name if isinstance(name, str) else type(fn).__qualname__
+
+
+class CallSignature:
+    """The parameters and result of a workflow (`skip_first`, its context) or of a step.
+
+    A call that does not fit raises `PayloadMismatch` for a workflow; for a step it raises
+    `TypeError` as the call itself would, or `EncodeError`, which is one.
+    """
+
+    _may_supply_leading = False
+    """Whether a decorator may fill in the first positional parameters."""
+
+    def __init__(
+        self,
+        fn: Callable[..., Any],
+        *,
+        skip_first: bool,
+        name: str = "",
+        limit: int = PAYLOAD_BYTES_MAX,
+    ) -> None:
+        self.name = name or name_of(fn)
+        self.kind = "workflow" if skip_first else "step"
+        self.where = f"{self.kind} {self.name!r}"
+        self._limit = limit
+        self._signature = _signature_of(fn, skip_first)
+        resolve = _Resolver(fn, self.where)
+        self._params = tuple(
+            self._param(index, parameter, resolve)
+            for index, parameter in enumerate(self._signature.parameters.values())
+        )
+        self._returns = resolve.returns(self._signature.return_annotation)
+        self.result_codec: Codec = codec_for(
+            self._returns, where=f"result of {self.where}", limit=limit
+        )
+        positional = [p for p in self._params if p.kind in _POSITIONAL]
+        self._names = tuple(p.key for p in positional)
+        self._positional = tuple(positional)
+        self._plains = tuple(() if p.refusal else p.codec.plan.plain for p in positional)
+        self._plain_shapes: set[tuple[type, ...]] = set()
+        """Types of arguments seen before that need no look; bounded by the kinds of scalars."""
+        self._by_name = {p.name: p for p in self._params}
+        self._set_direct(keep_defaults=skip_first)
+        if skip_first:
+            self._register()
+
+    def __repr__(self) -> str:
+        return f"<CallSignature {self.text}>"
+
+    @functools.cached_property
+    def text(self) -> str:
+        """The name and the parameters, for messages."""
+        if self.kind == "workflow":
+            return f"{self.name}{self._signature}"
+        parameters = [
+            p if p.default is Parameter.empty else p.replace(default=_HiddenDefault())
+            for p in self._signature.parameters.values()
+        ]
+        return f"{self.name}{self._signature.replace(parameters=parameters)}"
+
+    def _param(self, index: int, parameter: Parameter, resolve: _Resolver) -> _Param:
+        try:
+            return self._typed(index, parameter, resolve(parameter.name, parameter.annotation))
+        except EncodeError as error:
+            if self.kind == "workflow":
+                raise
+            untyped = self._typed(index, parameter, Parameter.empty)
+            return msgspec.structs.replace(untyped, refusal=str(error))
+
+    def _typed(self, index: int, parameter: Parameter, annotation: Any) -> _Param:
+        if isinstance(annotation, (typing.ParamSpecArgs, typing.ParamSpecKwargs)):
+            annotation = Parameter.empty
+        key = parameter.name
+        stored = annotation
+        any_type = Any if annotation is Parameter.empty else annotation
+        if parameter.kind is Parameter.VAR_POSITIONAL:
+            key, stored = _VAR_POSITIONAL, tuple[any_type, ...]  # type: ignore[valid-type]
+        elif parameter.kind is Parameter.VAR_KEYWORD:
+            key, stored = _VAR_KEYWORD, dict[str, any_type]  # type: ignore[valid-type]
+        where = f"argument {parameter.name!r} of {self.where}"
+        codec = codec_for(stored, where=where, limit=self._limit)
+        annotated = codec.plan is not ANY and annotation is not Parameter.empty
+        kind = parameter.kind
+        place = index if kind in _POSITIONAL else -1
+        return _Param(parameter.name, key, kind, parameter.default, annotated, codec, place)
+
+    def _set_direct(self, *, keep_defaults: bool) -> None:
+        """Set which numbers of positional arguments need no binding."""
+        self._keep_defaults = keep_defaults
+        needed = [p for p in self._positional if p.default is Parameter.empty]
+        keyword_only = [p for p in self._params if p.kind is Parameter.KEYWORD_ONLY]
+        self._most = len(self._positional)
+        self._least = self._most if keep_defaults else len(needed)
+        if any(keep_defaults or p.default is Parameter.empty for p in keyword_only):
+            self._most = -1
+
+    def _register(self) -> None:
+        for param in self._params:
+            register_classes(param.codec.annotation, where=param.codec.where)
+        register_classes(self._returns, where=self.result_codec.where)
+
+    # ------------------------------------------------------------ calls
+
+    def encode_call(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
+        """Return the payload of a call."""
+        return self._write(self._lower(self._place(args, kwargs)))
+
+    def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
+        """Return the payload of a call that is known to be readable as the registered types."""
+        if not kwargs and self._is_plain(args):  # Plain values are their own decoding.
+            return self._write(dict(zip(self._names, args)))  # noqa: B905
+        data = self.encode_call(args, kwargs)
+        try:
+            self.decode_call(data)
+        except DecodeError as exc:
+            raise self._mismatch(str(exc)) from exc
+        return data
+
+    def check_json(self, data: bytes) -> bytes:
+        """Return the payload of a call whose arguments a person wrote as one JSON object."""
+        names = [param.key for param in self._params]
+        try:
+            given = _read_members(data) if data else {}
+        except msgspec.MsgspecError:
+            example = ", ".join(f'"{name}": ...' for name in names)
+            raise self._mismatch(f"give the arguments by name, as {{{example}}}") from None
+        for name in given:
+            if name not in names:
+                raise self._mismatch(f"there is no parameter {name!r}")
+        for param in self._params:
+            is_named = param.kind not in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+            if is_named and param.default is Parameter.empty and param.key not in given:
+                raise self._mismatch(f"the argument {param.name!r} is missing")
+        try:
+            return self.check(*self.decode_call(data))
+        except DecodeError as exc:
+            raise self._mismatch(str(exc)) from exc
+
+    def snapshot_call(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
+        """Return the payload and the arguments to call the function with later."""
+        if not kwargs and (tuple(map(type, args)) in self._plain_shapes or self._is_plain(args)):
+            try:
+                data = write(dict(zip(self._names, args))) if args else b""  # noqa: B905
+            except Exception:
+                pass
+            else:
+                if len(data) <= self._limit:
+                    return data, args, kwargs
+        placed = self._place(args, kwargs)
+        lowered = self._lower(placed)
+        data = self._write(lowered)
+        safe = [(p, self._safe(p, value, lowered[p.key])) for p, value in placed]
+        return data, *_as_given(safe, kwargs)
+
+    def copy_call(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return the arguments of a snapshot for one call: what it does to them no other sees."""
+        if not kwargs and self._is_plain(args):
+            return args, kwargs
+        placed = self._place(args, kwargs)
+        return _as_given([(p, self._copy(p, value)) for p, value in placed], kwargs)
+
+    def layout(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Layout:
+        """Return how a call of a step passes its arguments."""
+        return {p.key: _is_by_position(p, kwargs) for p, _ in self._place(args, kwargs)}
+
+    def decode_step_call(
+        self, data: bytes | memoryview, layout: Layout
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return the arguments of a step's recorded call. Raises `DecodeError`.
+
+        A record does not say which arguments were keywords, so they are passed as in `layout`.
+        """
+        members = self._members(data)
+        has_rest = _VAR_POSITIONAL in members
+        args: list[Any] = []
+        kwargs: dict[str, Any] = {}
+        has_gap = False
+        for param in self._recordable():
+            needs_position = param.kind is Parameter.POSITIONAL_ONLY or (
+                has_rest and param.index >= 0
+            )
+            if (raw := members.get(param.key)) is None:
+                if param.index < 0 and param.kind is not Parameter.KEYWORD_ONLY:
+                    continue
+                if param.key in layout and param.default is Parameter.empty:
+                    raise self._missing(param)
+                precedes_rest = has_rest and param.default is not Parameter.empty
+                is_supplied = not args and self._may_supply_leading
+                if needs_position and (param.key in layout or (precedes_rest and not is_supplied)):
+                    # It was added since, and later arguments must keep their places.
+                    args.append(self._copy(param, param.default))
+                else:
+                    has_gap = has_gap or layout.get(param.key, False)
+                continue
+            value = param.codec.decode(bytes(raw))
+            if param.kind is Parameter.VAR_POSITIONAL:
+                args.extend(value)
+            elif param.kind is Parameter.VAR_KEYWORD:
+                kwargs.update(value)
+            elif needs_position or (layout.get(param.key) and not has_gap):
+                args.append(value)
+            else:
+                kwargs[param.name] = value
+        return tuple(args), kwargs
+
+    def decode_call(self, data: bytes | memoryview) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return the arguments of a recorded call. Raises `DecodeError`."""
+        members = self._members(data)
+        placed: _Placed = []
+        for param in self._params:
+            raw = members.get(param.key)
+            if raw is not None:
+                placed.append((param, param.codec.decode(bytes(raw))))
+            elif param.kind in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD):
+                continue
+            elif param.default is Parameter.empty:
+                raise self._missing(param)
+            else:
+                # The code's own object belongs to all runs and replays.
+                placed.append((param, self._copy(param, param.default)))
+        if len(self._positional) == len(self._params):
+            return tuple(map(_value_of, placed)), {}
+        return _as_call(placed)
+
+    # ------------------------------------------------------------ parts
+
+    def _members(self, data: bytes | memoryview) -> dict[str, msgspec.Raw]:
+        try:
+            return _read_members(data) if data else {}
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as exc:
+            raise DecodeError(f"arguments of {self.where}: {exc}") from exc
+
+    def _missing(self, param: _Param) -> DecodeError:
+        return DecodeError(
+            f"the recorded call of {self.where} has no {param.name!r}, which "
+            f"{self.text} requires; give the parameter a default"
+        )
+
+    def _recordable(self) -> tuple[_Param, ...]:
+        """Return the parameters that a record may name, in the order of a call."""
+        return self._params
+
+    def _is_plain(self, args: Sequence[Any]) -> bool:
+        """Whether positional arguments fit by number and are all written as they are."""
+        shape = tuple(map(type, args))
+        if shape in self._plain_shapes:
+            return True
+        if not self._least <= len(args) <= self._most:
+            return False
+        if any(kind not in plain for kind, plain in zip(shape, self._plains)):  # noqa: B905
+            return False
+        self._plain_shapes.add(shape)
+        return True
+
+    def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed:
+        if not kwargs and self._least <= len(args) <= self._most:
+            return list(zip(self._positional, args))  # noqa: B905 - defaults may be left out
+        try:
+            bound = self._signature.bind(*args, **kwargs)
+        except TypeError as exc:
+            error = PayloadMismatch if self.kind == "workflow" else TypeError
+            raise error(f"{exc}; {self.where} is {self.text}") from None
+        placed: _Placed = [(self._by_name[name], v) for name, v in bound.arguments.items()]
+        if self._keep_defaults:
+            placed += [(p, p.default) for p in self._params if self._keeps(p, bound.arguments)]
+            order = {id(p): index for index, p in enumerate(self._params)}
+            placed.sort(key=lambda item: order[id(item[0])])
+        return placed
+
+    def _keeps(self, param: _Param, given: Mapping[str, Any]) -> bool:
+        if param.name in given or param.default is Parameter.empty:
+            return False
+        try:
+            param.codec.encode(param.default)
+        except Exception:
+            return False  # such a default stays the code's own
+        return True
+
+    def _lower(self, placed: _Placed) -> dict[str, Any]:
+        lowered: dict[str, Any] = {}
+        for param, value in placed:
+            if param.refusal and value is not None:
+                raise EncodeError(param.refusal)
+            try:
+                lowered[param.key] = param.codec.plan.lower(value)
+            except Misfit as misfit:
+                raise self._mismatch(f"{param.codec.where}: {misfit}") from misfit
+            except Unfit as unfit:
+                raise EncodeError(f"{param.codec.where}: {unfit}") from unfit
+            except BaseException as exc:
+                pass_on_exit(exc)
+                raise encode_error(exc, param.codec.where) from exc
+        return lowered
+
+    def _write(self, lowered: dict[str, Any]) -> bytes:
+        if not lowered:
+            return b""
+        try:
+            data = write(lowered)
+        except BaseException as exc:
+            pass_on_exit(exc)
+            raise encode_error(exc, f"arguments of {self.where}") from exc
+        if len(data) > self._limit:
+            raise too_large(len(data), self._limit, f"arguments of {self.where}")
+        return data
+
+    def _copy(self, param: _Param, value: Any) -> Any:
+        try:
+            return self._safe(param, value, param.codec.plan.lower(value))
+        except BaseException as raised:
+            pass_on_exit(raised)
+            return value  # A default that cannot be stored, and may be compared by identity.
+
+    def _safe(self, param: _Param, value: Any, lowered: Any) -> Any:
+        if type(value) in param.codec.plan.plain:
+            return value
+        if not param.annotated:
+            try:
+                return copy.deepcopy(value)
+            except BaseException as raised:  # some objects refuse; the record has a copy anyway
+                pass_on_exit(raised)
+                return param.codec.decode(write(lowered))
+        try:
+            return param.codec.decode(write(lowered))
+        except DecodeError as exc:
+            raise self._mismatch(str(exc)) from exc
+
+    def _mismatch(self, text: str) -> Exception:
+        if self.kind == "workflow":
+            return PayloadMismatch(f"{text}; it is {self.text}")
+        return EncodeError(f"{text}; it is {self.text}")
+
+
+class DecoratedSignature(CallSignature):
+    """The signature of a step behind a decorator that uses `functools.wraps`.
+
+    Python reports the parameters of the wrapped function, but the decorator may supply some of them
+    or consume arguments of its own. A call that does not fit those parameters as it stands is
+    matched to a part of them. The match decides only under which names and types the arguments are
+    recorded: the decorator always gets the call as it was made.
+    """
+
+    _may_supply_leading = True
+
+    def __init__(self, fn: Callable[..., Any], wrappers: Sequence[Any]) -> None:
+        super().__init__(fn, skip_first=False)
+        self._outer = _signature_of(fn, skip_first=False, follow_wrapped=False)
+        known = {*self._by_name, "self", "cls"}
+        codes = [w.__code__ for w in wrappers if isinstance(w, types.FunctionType)]
+        self._renames = any(set(code.co_varnames[: code.co_argcount]) - known for code in codes)
+        """Whether a wrapper has positional parameters of its own, whose types may be others."""
+        self._any_args = self._untyped(Parameter("args", Parameter.VAR_POSITIONAL), "*args")
+        self._any_kwargs = self._untyped(Parameter("kwargs", Parameter.VAR_KEYWORD), "**kwargs")
+        self._by_key = {p.key: p for p in self._params}
+
+    def _untyped(self, parameter: Parameter, key: str) -> _Param:
+        return msgspec.structs.replace(self._typed(-1, parameter, Parameter.empty), key=key)
+
+    def _recordable(self) -> tuple[_Param, ...]:
+        return (*self._params, self._any_args, self._any_kwargs)
+
+    def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed:
+        errors: list[EncodeError] = []
+        for placed in self._matches(args, kwargs):
+            try:
+                self._lower(placed)
+            except EncodeError as error:
+                errors.append(error)
+            else:
+                return placed
+        raise errors[0]
+
+    def _matches(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Iterator[_Placed]:
+        """Yield the ways to match a call to parameters, the most likely first; at least one."""
+        with contextlib.suppress(TypeError):
+            yield super()._place(args, kwargs)
+        try:
+            self._outer.bind(*args, **kwargs)
+        except TypeError as exc:
+            raise TypeError(f"{exc}; {self.where} is {self.text}, behind a decorator") from None
+        skips = range(len(self._positional) + 1)
+        shifted = [p for skip in skips if (p := self._shifted(skip, args, kwargs)) is not None]
+        shifted.sort(key=self._rank)
+        yield from shifted
+        # A wrong type is the caller's mistake, unless the decorator seems to convert the argument.
+        if not shifted or self._renames or any(p.refusal for m in shifted for p, _ in m):
+            untyped: _Placed = [(self._any_args, tuple(args)), (self._any_kwargs, dict(kwargs))]
+            yield [(param, values) for param, values in untyped if values]
+
+    def _shifted(self, skip: int, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed | None:
+        """Match a call as if the decorator supplied the first `skip` arguments; None if unfit."""
+        placed: _Placed = list(zip(self._positional[skip:], args, strict=False))
+        if any(param.name in kwargs for param, _ in placed):
+            return None
+        if rest := tuple(args[len(placed) :]):
+            if _VAR_POSITIONAL not in self._by_key:
+                return None
+            placed.append((self._by_key[_VAR_POSITIONAL], rest))
+        others: dict[str, Any] = {}
+        for name, value in kwargs.items():
+            param = self._by_name.get(name)
+            if param is not None and param.kind in _NAMED:
+                placed.append((param, value))
+            else:
+                others[name] = value
+        if others:
+            placed.append((self._by_key.get(_VAR_KEYWORD, self._any_kwargs), others))
+        return placed
+
+    def _rank(self, placed: _Placed) -> tuple[int, int]:
+        """Prefer the match that uses most annotations, then the one that omits fewest arguments."""
+        last = max((param.index for param, _ in placed), default=-1)
+        omitted = sum(p.default is Parameter.empty for p in self._positional[last + 1 :])
+        return -sum(param.annotated for param, _ in placed), omitted
+
+
+def step_signature(fn: Callable[..., Any]) -> CallSignature:
+    """Return the signature of a step function."""
+    wrappers = [layer for layer in layers_of(fn) if hasattr(layer, "__wrapped__")]
+    return DecoratedSignature(fn, wrappers) if wrappers else CallSignature(fn, skip_first=False)
+
+
+def layers_of(fn: Any) -> list[Any]:
+    """Return a callable and everything that it is known to call, down to the innermost function."""
+    layers: list[Any] = []
+    while fn is not None and len(layers) < _LAYERS_MAX:
+        layers.append(fn)
+        if isinstance(fn, functools.partial):
+            fn = fn.func
+        elif isinstance(fn, types.MethodType):
+            fn = fn.__func__
+        elif hasattr(fn, "__wrapped__"):
+            fn = fn.__wrapped__
+        else:
+            call = None if isinstance(fn, type) else class_of(fn).__call__
+            fn = call if isinstance(call, types.FunctionType) else None
+    return layers
+
+
+def _is_by_position(param: _Param, kwargs: Mapping[str, Any]) -> bool:
+    return param.kind is Parameter.POSITIONAL_ONLY or (
+        param.index >= 0 and param.name not in kwargs
+    )
+
+
+def _as_given(placed: _Placed, given: Mapping[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return a call with the same keywords as `given`, in the same order."""
+    args: list[Any] = []
+    kwargs = dict(given)
+    for param, value in placed:
+        if param.kind is Parameter.VAR_POSITIONAL:
+            args.extend(value)
+        elif param.kind is Parameter.VAR_KEYWORD:
+            kwargs.update(value)
+        elif not given or _is_by_position(param, given):
+            args.append(value)
+        else:
+            kwargs[param.name] = value
+    return tuple(args), kwargs
+
+
+def _as_call(placed: Iterable[tuple[_Param, Any]]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    args: list[Any] = []
+    kwargs: dict[str, Any] = {}
+    for param, value in placed:
+        if param.kind is Parameter.VAR_POSITIONAL:
+            args.extend(value)
+        elif param.kind is Parameter.VAR_KEYWORD:
+            kwargs.update(value)
+        elif param.index == len(args):
+            args.append(value)
+        else:  # keyword-only, or after one that was left to its default
+            kwargs[param.name] = value
+    return tuple(args), kwargs
+
+
+# ---------------------------------------------------------------- annotations
+
+
+def signature_of(fn: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
+    """Return `inspect.signature(fn)`, leaving annotations with undefined names unresolved.
+
+    From Python 3.14 on, annotations are evaluated when they are first read (PEP 649). They may
+    name a class that is defined further down, or one that is imported only for type checkers.
+    """
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(
+            fn, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF
+        )
+    return inspect.signature(fn, follow_wrapped=follow_wrapped)
+
+
+def _signature_of(fn: Any, skip_first: bool, *, follow_wrapped: bool = True) -> inspect.Signature:
+    try:
+        signature = signature_of(fn, follow_wrapped=follow_wrapped)
+    except (ValueError, TypeError):  # some builtins and proxies do not tell
+        signature = inspect.signature(lambda *args, **kwargs: None)
+    parameters = list(signature.parameters.values())
+    if skip_first and parameters and parameters[0].kind in _POSITIONAL:
+        return signature.replace(parameters=parameters[1:])
+    return signature
+
+
+class _Resolver:
+    """Turns the annotations of one callable into types, one by one so as to name the bad one."""
+
+    def __init__(self, fn: Any, where: str) -> None:
+        self._where = where
+        inner: Any = layers_of(fn)[-1]
+        self._class = inner if isinstance(inner, type) else None
+        self._is_class = inner is fn
+        if self._class is not None:
+            inner = inspect.unwrap(inner.__init__)
+        self._globals: dict[str, Any] = getattr(inner, "__globals__", {})
+        self._locals = {p.__name__: p for p in getattr(inner, "__type_params__", ())}
+
+    def __call__(self, name: str, annotation: Any) -> Any:
+        return self._resolve(f"parameter {name!r}", annotation)
+
+    def returns(self, annotation: Any) -> Any:
+        """Return the type of what awaiting the result gives."""
+        # Behind a partial or a decorator, a class reports the `-> None` of its constructor.
+        if self._class is not None and (self._is_class or annotation in (None, "None")):
+            return self._class
+        resolved = self._resolve("the result", annotation)
+        origin, args = get_origin(resolved), get_args(resolved)
+        if origin is abc.Coroutine:
+            return args[2]
+        named = isinstance(origin, type) and origin.__name__ in _AWAITABLE_NAMES
+        return args[0] if origin is abc.Awaitable or named else resolved
+
+    def _resolve(self, what: str, annotation: Any) -> Any:
+        if annotation is Parameter.empty or annotation is None:
+            return annotation
+        holder = types.SimpleNamespace(__annotations__={"it": annotation})
+        try:
+            return typing.get_type_hints(holder, self._globals, self._locals, include_extras=True)[
+                "it"
+            ]
+        except Exception as exc:
+            written = getattr(annotation, "__forward_arg__", annotation)
+            raise EncodeError(
+                f"{self._where}: the annotation {written!r} of {what} cannot be resolved: "
+                f"{exc}; define the name at the top level, or import the name at run time, "
+                "not only for type checkers"
+            ) from exc

@@ -1,0 +1,58 @@
+"""The details of a datetime that RFC 3339 text does not hold: its zone, and its `fold`."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING
+from zoneinfo import ZoneInfo
+
+from fusee.record.codec.plan import Unfit, describe
+
+if TYPE_CHECKING:
+    from fusee.record.codec.exact import Details
+
+_MINUTE = timedelta(minutes=1)
+_MICROSECOND = timedelta(microseconds=1)
+
+
+def zone_details(moment: datetime) -> Details:
+    """Return the details of a datetime. Raises `Unfit` if its zone cannot be stored."""
+    zone, offset = moment.tzinfo, moment.utcoffset()
+    details: Details = {"fold": 1} if moment.fold else {}
+    if zone is None or offset is None:
+        return details
+    if offset % _MINUTE:
+        details["offset_us"] = offset // _MICROSECOND
+    if isinstance(zone, ZoneInfo) and zone.key:
+        details["zone"] = zone.key
+    elif isinstance(zone, timezone):
+        if moment.tzname() != timezone(offset).tzname(None):
+            details["name"] = moment.tzname()
+    # botocore returns dateutil's tzlocal. It stands for an offset, as `.astimezone()` gives one.
+    elif zone.utcoffset(None) is None and type(zone).__name__ != "tzlocal":
+        raise Unfit(
+            f"the time zone, a {describe(zone)}, cannot be stored; convert the datetime with "
+            ".astimezone(ZoneInfo('Europe/Berlin')) or .astimezone(UTC)"
+        )
+    return details
+
+
+def restore_zone(moment: datetime, details: Details) -> datetime:
+    """Return a datetime that was read from its text with its details put back."""
+    if "offset_us" in details:
+        moment = moment.astimezone(timezone(details["offset_us"] * _MICROSECOND))
+    moment = moment.replace(fold=details.get("fold", 0))
+    offset = moment.utcoffset()
+    if "name" in details and offset is not None:
+        return moment.replace(tzinfo=timezone(offset, details["name"]))
+    if "zone" not in details:
+        return moment
+    try:
+        zone = ZoneInfo(details["zone"])
+    except (KeyError, ValueError, OSError):
+        raise Unfit(
+            f"the time zone {details['zone']!r:.80} is not known on this machine; install tzdata"
+        ) from None
+    # If the zone's rules have changed since the write, the instant is kept, not the wall time.
+    local = moment.replace(tzinfo=zone)
+    return local if local.utcoffset() == offset else moment.astimezone(zone)

@@ -1,0 +1,1 @@
+"""Record exceptions, and rebuild them from their records."""

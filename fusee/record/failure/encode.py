@@ -1,0 +1,346 @@
+"""Records an exception as bytes: its class, message, arguments, attributes, causes and traceback.
+
+Nothing is pickled. Encoding never fails and never hides the error that it records: a value that
+cannot be stored is replaced by a snapshot, and a long text is cut with a note.
+`fusee.record.failure.decode` reads the bytes back.
+"""
+
+from __future__ import annotations
+
+import traceback
+from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
+
+from fusee.base.errors import DecodeError, StepCancelled, StepFailed
+from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.limits import (
+    ERROR_CHAIN_MAX,
+    ERROR_TEXT_BYTES_MAX,
+    MIB,
+    TRACEBACK_BYTES_MAX,
+)
+from fusee.record.codec.converters import converter_for
+from fusee.record.codec.plan import class_of
+from fusee.record.codec.scalars import write
+from fusee.record.codec.tags import ANY, KEY
+from fusee.record.failure.credentials import Redactor, mask_text
+from fusee.record.failure.decode import decode_failure, is_error
+from fusee.record.failure.libraries import adjust_state, validation_details
+from fusee.record.failure.recorded import (
+    EXACT_VERSION,
+    FAILURE_TAG,
+    TEXT_MARK,
+    TRACEBACK_MARK,
+    Recorded,
+    cut,
+    is_attribute_name,
+    is_builtin,
+    members_of,
+    name_of_class,
+    repr_of,
+    text_of,
+)
+from fusee.record.failure.runtime_classes import TEXT_ATTRIBUTE, is_made_at_run_time, recorded_bases
+from fusee.record.failure.values import ValueWriter
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+__all__ = ["decode_failure", "describe_failure", "encode_failure", "is_error"]
+
+_BYTES_MAX = 1 * MIB
+"""After this many bytes, version 1 cuts the texts of a failure to `_SHORT`."""
+_SHORT = 256
+_EXCEPTIONS_MAX = 100
+_EXACT_EXCEPTIONS_MAX = 1000
+_NESTING_MAX = 32
+_ITEMS_MAX = 100
+_FRAMES_MAX = 100
+_CANCELLED = "asyncio.exceptions:CancelledError"
+_STEP_FAILED = name_of_class(StepFailed)
+
+
+class _Summary(msgspec.Struct):
+    type: str = ""
+    text: str = ""
+    state: dict[str, Any] = {}
+
+
+_read_summary = msgspec.json.Decoder(_Summary).decode
+
+
+def encode_failure(exc: BaseException) -> bytes:
+    """Return the recorded form of an exception. Never raises."""
+    try:
+        error = _as_error(exc)
+        if write_level() < FormatLevel.EXACT_FAILURES:
+            return write(_Version1Recorder().record(error, 0))
+        redactor = Redactor()
+        recorded = _ExactRecorder(redactor).record(error)
+        if redactor.secrets:  # They may also stand in texts that were written before they were met.
+            recorded = _ExactRecorder(redactor).record(error)
+        return write(recorded)
+    except BaseException as bad:
+        text = f"{mask_text(text_of(exc))} (not recorded in full: {type(bad).__name__})"
+        return write(Recorded(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX)))
+
+
+def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
+    """Return the class as "module:qualname" and the message, without rebuilding anything."""
+    try:
+        summary = _read_summary(data)
+    except Exception as exc:
+        raise DecodeError(f"not a recorded failure: {exc}") from exc
+    kind = summary.state.get("type")
+    if summary.type == _STEP_FAILED and isinstance(kind, str) and kind:
+        return kind, summary.text
+    return summary.type, summary.text
+
+
+def _as_error(exc: BaseException) -> BaseException:
+    """Return what to record for an exception that would act on the code it is raised in."""
+    if any(name_of_class(cls) == _CANCELLED for cls in type(exc).__mro__):
+        error: Exception = StepCancelled(
+            "the step raised CancelledError though nobody had cancelled it"
+            + (f": {text_of(exc)}" if exc.args else ""),
+            spontaneous=True,
+        )
+    elif isinstance(exc, (StopIteration, StopAsyncIteration)):
+        # As PEP 479 has it: raised into a coroutine, these would end it in silence.
+        error = RuntimeError(f"the step raised {type(exc).__name__}")
+        error.__cause__ = exc
+    else:
+        return exc
+    return error.with_traceback(exc.__traceback__)
+
+
+class _ExactRecorder:
+    """Records an exception and all that it refers to, in `EXACT_VERSION` of the form.
+
+    It goes breadth first, so the outer exceptions get the room when a failure is too large.
+    """
+
+    def __init__(self, redactor: Redactor) -> None:
+        self._values = ValueWriter(redactor, self._number_of)
+        self._numbers: dict[int, int] = {}
+        self._queue: list[tuple[BaseException, int, int]] = []
+        """Each exception, with how many references and how many causes lead to it."""
+        self._depth = self._chain = 0
+
+    def record(self, error: BaseException) -> Recorded:
+        """Return the form of `error`."""
+        self._number_of(error)
+        nodes: list[Recorded] = []
+        for exc, depth, chain in self._queue:  # The queue grows during the loop.
+            self._depth, self._chain = depth, chain
+            nodes.append(self._node(exc))
+        first, *first.related = nodes
+        first.version = EXACT_VERSION
+        return first
+
+    def _number_of(self, exc: BaseException, chain: int = 0) -> int:
+        """Return the number of an exception, and queue it if it is new; 0 if there is no room."""
+        if id(exc) not in self._numbers:
+            is_too_deep = self._depth >= _NESTING_MAX or chain >= ERROR_CHAIN_MAX
+            if is_too_deep or len(self._queue) >= _EXACT_EXCEPTIONS_MAX or self._values.is_full:
+                return 0
+            self._queue.append((exc, self._depth + 1, chain))
+            self._numbers[id(exc)] = len(self._queue)
+        return self._numbers[id(exc)]
+
+    def _reference(self, exc: BaseException, chain: int = 0) -> Recorded | None:
+        number = self._number_of(exc, chain)
+        return Recorded(same_as=number) if number else None
+
+    def _node(self, exc: BaseException) -> Recorded:
+        cls, values = class_of(exc), self._values
+        notes, old_traceback, old_text = _notes_of(exc)
+        bases = recorded_bases(cls)
+        node = Recorded(
+            type=name_of_class(cls),
+            text=values.text(old_text or text_of(exc)),
+            number=self._numbers[id(exc)],
+            bases=_bases_of(cls) if bases is None else bases,
+            suppress=exc.__suppress_context__,
+            run_time_class=bases is not None or is_made_at_run_time(cls),
+        )
+        if issubclass(cls, BaseExceptionGroup):
+            self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
+        if values.is_full:
+            node.notes.append("The details of this error were left out: the failure is too large")
+            return node
+        if exc.__cause__ is not None:
+            node.cause = self._reference(exc.__cause__, self._chain + 1)
+        elif exc.__context__ is not None and not exc.__suppress_context__:
+            node.context = self._reference(exc.__context__, self._chain + 1)
+        self._add_state(exc, node)
+        node.notes[:0] = [values.text(note) for note in notes if not values.is_full]
+        node.traceback = values.text(_traceback_of(exc, old_traceback))
+        return node
+
+    def _add_group(self, group: BaseExceptionGroup[BaseException], node: Recorded) -> None:
+        node.args = [self._values.text(group.message)]
+        node.group = [one for child in group.exceptions if (one := self._reference(child))]
+        if missing := len(group.exceptions) - len(node.group):
+            node.notes.append(f"{missing} more exceptions were left out")
+
+    def _add_state(self, exc: BaseException, node: Recorded) -> None:
+        values = self._values
+        if converter_for(type(exc)) is not None:
+            node.converted = values.converted(exc)
+            if node.converted is not None:
+                return
+            node.notes.append("The converter of this error's class failed, and was not used")
+        state = {name: item for name, item in _state_of(exc) if is_attribute_name(name)}
+        state.pop(TEXT_ATTRIBUTE, None)
+        adjust_state(exc, state)
+        for name, item in list(state.items())[:_ITEMS_MAX]:
+            node.state[name] = values.value(item, name)
+        if node.group is None:
+            node.args = [values.value(item) for item in exc.args[:_ITEMS_MAX]]
+        if (details := validation_details(exc)) is not None:
+            node.details = values.value(details)
+
+
+class _Version1Recorder:
+    """Records an exception for a run or a group below format level 3, as the first release did."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[int, int] = {}
+        self._kept: list[BaseException] = []
+        self._left = _BYTES_MAX
+
+    def record(self, exc: BaseException, depth: int) -> Recorded:
+        """Return the form of `exc`; `depth` counts the exceptions that lead to it."""
+        if id(exc) in self._numbers:
+            return Recorded(same_as=self._numbers[id(exc)])
+        number = self._numbers[id(exc)] = len(self._numbers) + 1
+        self._kept.append(exc)  # an id means something only while its object lives
+        cls = class_of(exc)
+        notes, old_traceback, old_text = _notes_of(exc)
+        deeper = depth + 1 < ERROR_CHAIN_MAX and number < _EXCEPTIONS_MAX
+        node = Recorded(
+            type=name_of_class(cls),
+            text=self._cut(old_text or text_of(exc)),
+            number=number,
+            bases=recorded_bases(cls) or _bases_of(cls),
+            notes=[self._cut(note) for note in notes],
+            traceback=_traceback_of(exc, old_traceback),
+        )
+        self._left -= len(node.traceback)
+        it: Any = exc  # what isinstance narrows has its own opinion of the arguments
+        args: Iterable[Any] = exc.args
+        children: tuple[BaseException, ...] = ()
+        if isinstance(exc, BaseExceptionGroup):
+            children = cast("BaseExceptionGroup[BaseException]", exc).exceptions
+            args = (cast("BaseExceptionGroup[BaseException]", exc).message,)
+        # From here on the order is that of the rebuilder, which meets the same numbers.
+        node.args = [self._item(item, depth, deeper) for item in tuple(args)[:_ITEMS_MAX]]
+        if children:
+            node.group = self._group(children, depth, node) if deeper else []
+        if deeper:
+            if exc.__cause__ is not None:
+                node.cause = self.record(exc.__cause__, depth + 1)
+            elif exc.__context__ is not None and not exc.__suppress_context__:
+                node.context = self.record(exc.__context__, depth + 1)
+        node.suppress = exc.__suppress_context__
+        node.state = {
+            name: self._item(item, depth, deeper) for name, item in _state_of(it)[:_ITEMS_MAX]
+        }
+        return node
+
+    def _group(
+        self, children: tuple[BaseException, ...], depth: int, node: Recorded
+    ) -> list[Recorded]:
+        out: list[Recorded] = []
+        for child in children:
+            if len(self._numbers) >= _EXCEPTIONS_MAX:
+                node.notes.append(f"{len(children) - len(out)} more exceptions were left out")
+                break
+            out.append(self.record(child, depth + 1))
+        return out
+
+    def _item(self, value: Any, depth: int, deeper: bool) -> Any:
+        if isinstance(value, BaseException):
+            if deeper or id(value) in self._numbers:
+                return {KEY: (FAILURE_TAG, self.record(value, depth + 1))}
+            return self._cut(repr_of(value))
+        if type(value) is str:
+            return self._cut(value)
+        try:
+            data = write(ANY.lower(value))
+        except Exception:
+            return self._cut(repr_of(value))
+        if len(data) > min(self._left, ERROR_TEXT_BYTES_MAX):
+            return self._cut(repr_of(value))
+        self._left -= len(data)
+        return msgspec.Raw(data)
+
+    def _cut(self, text: str) -> str:
+        text = cut(text, max(_SHORT, min(self._left, ERROR_TEXT_BYTES_MAX)))
+        self._left -= len(text)
+        return text
+
+
+_OBVIOUS = (Exception, BaseException, object)
+
+
+def _bases_of(cls: type) -> list[str]:
+    return [name_of_class(base) for base in cls.__mro__[1:_ITEMS_MAX] if base not in _OBVIOUS]
+
+
+def _state_of(exc: BaseException) -> list[tuple[str, Any]]:
+    state = [
+        (name, value)
+        for name, value in list(exc.__dict__.items())
+        if type(name) is str and name != "__notes__" and name.isprintable()
+    ]
+    cls = type(exc)
+    for name, member in members_of(cls).items():
+        try:
+            value = member.__get__(exc, cls)
+        except BaseException:  # an empty slot
+            continue
+        # A C field is None until it is set; a slot that is None was set so.
+        if value is not None or not is_builtin(member.__objclass__):
+            state.append((name, value))
+    return state
+
+
+def _notes_of(exc: BaseException) -> tuple[list[str], str, str]:
+    """Return the user's notes, and traceback and message kept by an earlier recording."""
+    notes: list[str] = []
+    old_traceback = old_text = ""
+    found: Any = getattr(exc, "__notes__", None)
+    if not isinstance(found, list):
+        return notes, "", ""
+    for note in cast("list[Any]", found)[:_ITEMS_MAX]:
+        text = note if type(note) is str else repr_of(note)
+        if text.startswith(TRACEBACK_MARK):
+            old_traceback = text.removeprefix(TRACEBACK_MARK)
+        elif text.startswith(TEXT_MARK):
+            old_text = text.removeprefix(TEXT_MARK)
+        else:
+            notes.append(text)
+    return notes, old_traceback, old_text
+
+
+def _traceback_of(exc: BaseException, old: str) -> str:
+    try:
+        # Not `extract_tb`, which walks the code of each frame for columns that nobody reads here.
+        frames = traceback.StackSummary.extract(
+            traceback.walk_tb(exc.__traceback__), limit=-_FRAMES_MAX
+        )
+        # Not as `format_list` has it: the marks under its lines differ between Pythons, and a
+        # run may be recorded by one and replayed by another.
+        new = "".join(
+            f'  File "{frame.filename}", line {frame.lineno}, in {frame.name}\n'
+            + (f"    {frame.line}\n" if frame.line else "")
+            for frame in frames
+        )
+    except BaseException as bad:
+        new = f"<no traceback: {type(bad).__name__}>\n"
+    if old and new:
+        return cut(f"{old}Raised again (most recent call last):\n{new}", TRACEBACK_BYTES_MAX)
+    return cut(old or new, TRACEBACK_BYTES_MAX)

@@ -1,0 +1,111 @@
+"""The engine as operators see it, and the socket they ask at."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from msgspec.structs import replace
+
+from fusee.admin.handler import answer_request, encode_answer
+from fusee.admin.messages import OwnerInfo, RefusalKind, Refused, decode_request
+from fusee.api.requests import Request, Start
+from fusee.base.errors import UnknownWorkflow
+from fusee.base.format_levels import call_at_level
+from fusee.base.logging import logger
+from fusee.base.names import check_id
+from fusee.base.version import __version__
+from fusee.wire.frame import BadFrame
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.admin.socket.server import AdminServer
+    from fusee.runtime.lifecycle import Life
+
+R = TypeVar("R")
+LOGGER = logger("fusee.admin")
+
+
+class OwnerTarget:
+    """Implements `admin.handler.AdminTarget`: all calls go through the engine's client."""
+
+    def __init__(self, life: Life) -> None:
+        self._life = life
+
+    def check_usable(self) -> None:
+        """Raise `EngineStopped` once the engine takes no calls."""
+        self._life.check_usable()
+
+    def info(self) -> OwnerInfo:
+        """Say who owns the directory and how many runs there are."""
+        life = self._life
+        open_runs = life.core.table.open_runs()
+        return OwnerInfo(
+            pid=os.getpid(),
+            version=__version__,
+            workflows=sorted(f"{w.name}@{w.version}" for w in life.registry),
+            open_runs=life.core.table.open_count,
+            held_runs=sum(run.held is not None for run in open_runs),
+        )
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._life.client.format_level
+
+    async def call(self, request: Request[R]) -> R:
+        """Carry out a request, on the primary if this engine is a backup."""
+        if isinstance(request, Start):
+            request = cast("Request[R]", self._checked_start(request))
+        return await self._life.client.call(request)
+
+    async def answer(self, body: bytes) -> bytes:
+        """Answer an encoded request that has come over the network."""
+        try:
+            request = decode_request(body)
+        except BadFrame as bad:
+            return encode_answer(Refused(RefusalKind.BAD_FRAME, str(bad)))
+        return encode_answer(await answer_request(self, request))
+
+    def _checked_start(self, request: Start) -> Start:
+        """An operator has no code: choose the version, and check the arguments against it."""
+        check_id(request.workflow_id, what="workflow ID")
+        registry = self._life.registry
+        newest = registry.newest(request.workflow)
+        workflow = registry.find(request.workflow, request.version) if request.version else newest
+        if workflow is None:
+            known = ", ".join(registry.versions(request.workflow))
+            raise UnknownWorkflow(
+                f"workflow {request.workflow}@{request.version} is not registered (registered:"
+                f" {known})"
+            )
+        return replace(
+            request,
+            version=workflow.version,
+            input=call_at_level(self.format_level, workflow.signature.check_json, request.input),
+            retention_s=workflow.retention_s,
+            is_acknowledged=True,
+        )
+
+
+def serve(life: Life, directory: Path) -> AdminServer | None:
+    """Listen in the directory. What goes wrong is reported and never keeps an engine closed."""
+    # Loaded here: an engine in memory has no socket and need not pay for one.
+    from fusee.admin.socket.address import SOCKET_FILE
+    from fusee.admin.socket.server import AdminServer
+
+    server = AdminServer(directory, OwnerTarget(life))
+    try:
+        server.open()
+    except (OSError, NotImplementedError) as error:
+        server.shut()
+        LOGGER.warning(
+            "%s: the fusee command cannot reach this engine (%s); its workflows run all the same."
+            " Use a directory with a shorter path on a file system that has sockets, move away"
+            " what has that name, and open the engine again.",
+            directory / SOCKET_FILE,
+            error,
+        )
+        return None
+    return server

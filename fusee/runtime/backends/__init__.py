@@ -1,0 +1,1 @@
+"""The node, log and run store below an engine, standalone or replicated."""

@@ -1,0 +1,131 @@
+"""An engine that is open before its replica belongs to a group: its calls wait until then.
+
+    open ──listens, blank──> the application goes on ──fusee cluster init──> Life ──> calls go there
+
+A web server can so be up, and answer its probes, while somebody founds the group.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from msgspec.structs import replace
+
+from fusee.api.requests import Request, Result, Runs
+from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
+from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.logging import logger
+from fusee.client.results import within
+from fusee.client.router import CALL_S
+
+if TYPE_CHECKING:
+    from fusee.runtime.backends.standalone import Opening
+    from fusee.runtime.lifecycle import Life
+
+R = TypeVar("R")
+LOGGER = logger("fusee")
+
+
+class Founding:
+    """Opens one engine, however long its group takes. Implements `api.requests.Caller`.
+
+    A handle that was made meanwhile is good for ever.
+    """
+
+    def __init__(self, life: Life, opening: Opening, *, call_s: float = CALL_S) -> None:
+        self._life = life
+        self._call_s = call_s
+        self._opening = opening
+        self._task: asyncio.Task[None]
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the engine is open."""
+        return self._life.was_opened
+
+    async def begin(self, *, is_ready: bool = False) -> None:
+        """Return once the engine is open, or its replica listens and waits for a group.
+
+        With `is_ready` return once calls are answered, however long that takes. Raises what
+        opening raises until then.
+        """
+        loop = asyncio.get_running_loop()
+        blank = loop.create_future()
+        self._opening.on_blank = lambda: blank.set_result(None)
+        self._task = loop.create_task(self._life.open(), name="fusee-opening")
+        awaited = (self._task,) if is_ready else (self._task, blank)
+        try:
+            await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
+        except BaseException:
+            await self.end()
+            await self._life.close(0)  # It may have been opened at the same moment.
+            raise
+        if not self._task.done():
+            self._task.add_done_callback(self._ended)
+            return
+        self._task.result()
+        if is_ready:
+            await self._until_answered()
+
+    async def _until_answered(self) -> None:
+        """Ask the group something until somebody leads it who answers."""
+        try:
+            while True:
+                with suppress(NoQuorum):
+                    await self._life.client.call(Runs(limit=1))
+                    return
+        except BaseException:
+            await self._life.close(0)
+            raise
+
+    async def end(self) -> None:
+        """Wait for no group any more, and release the directory. Idempotent."""
+        if not self._task.done():
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def opened(self) -> Life:
+        """Return the life of the engine, once there is one.
+
+        Raises `NotInitialised` after 30 s, and `EngineStopped` where opening has failed.
+        """
+        if not self._task.done():  # `wait` sets a timer and yields even for a task that is done.
+            await asyncio.wait((self._task,), timeout=self._call_s)
+        if not self._task.done():
+            raise NotInitialised(
+                f"this replica has belonged to no group for {self._call_s:g} s. Found one with it:"
+                " fusee cluster init, or let it join one: fusee cluster grow, or fusee cluster"
+                " replace if it has lost its disk. See: fusee cluster status"
+            )
+        if self._task.cancelled():
+            raise EngineStopped("the engine is closed")
+        error = self._task.exception()
+        if error is not None:
+            raise EngineStopped(f"the engine could not be opened: {error}", error) from error
+        return self._life
+
+    def _ended(self, task: asyncio.Task[None]) -> None:
+        """The group is founded. What goes wrong now has nobody who awaits it."""
+        error = None if task.cancelled() else task.exception()
+        if error is not None:
+            self._opening.failure = repr(error)
+            self._life.fail(error)
+
+    # ------------------------------------------------------------ calls of handles
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._life.client.format_level if self.is_over else INITIAL_LEVEL
+
+    async def call(self, request: Request[R]) -> R:
+        """Carry out a request once the engine is open. That wait counts towards its timeout."""
+        if isinstance(request, Result) and request.timeout_s is not None:
+            begun_s = time.monotonic()
+            await within(self.opened(), request.timeout_s, request.workflow_id)
+            left_s = max(0.0, request.timeout_s - (time.monotonic() - begun_s))
+            return cast("R", await self._life.client.call(replace(request, timeout_s=left_s)))
+        return await (await self.opened()).client.call(cast("Request[R]", request))

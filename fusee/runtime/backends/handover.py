@@ -1,0 +1,141 @@
+"""Giving up the lead on purpose: before a replica is closed, or because an operator asks for it.
+
+    nothing new begins ─> functions end, or are cut off ─> all is committed ─> another one leads
+
+All runs of the group wait meanwhile, hence the grace. Calls wait as well, and go to the next
+primary. Rules HO-1 to HO-5, docs/internals/runtime.md.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from fusee.base.clock import FOREVER_NS
+from fusee.base.errors import EngineStopped, NotPrimary
+from fusee.executor.attempt import tell_cut_off
+from fusee.wire.admin_messages import CutOff
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+    from fusee.client.local import Client
+    from fusee.engine.commit_log import GroupLog
+    from fusee.engine.roles import Roles
+    from fusee.executor.runner import StepRunner
+
+UNWIND_S = 0.1
+"""So long a function that was cut off may take to end, before it may run elsewhere."""
+COMMIT_S = 0.2
+"""So long the last results may take to commit; what is late is brought again by a re-run."""
+BEGIN_S = 1.0
+"""A replica that closes stays so long for the next view to begin: its vote is of use."""
+
+
+class Handover:
+    """How one engine gives up the lead. Lives on the application's loop."""
+
+    def __init__(
+        self,
+        here: Client,
+        roles: Roles,
+        log: GroupLog,
+        runner: StepRunner,
+        loop: asyncio.AbstractEventLoop,
+        clock: Clock,
+    ) -> None:
+        self._here = here
+        self._roles = roles
+        self._log = log
+        self._runner = runner
+        self._loop = loop
+        self._clock = clock
+        self._going: asyncio.Task[tuple[CutOff, ...]] | None = None
+        self._until_s = 0.0
+        """Until then functions may end."""
+        self._grace: asyncio.Timeout | None = None
+        """While they may."""
+        self._begun = loop.create_future()
+
+    def asked(
+        self, slot: int | None, grace_s: float, answer: Callable[[tuple[CutOff, ...]], object]
+    ) -> None:
+        """Let another replica lead, with None whoever is the least behind.
+
+        `answer` is given the functions that were cut off.
+        """
+        if not self._roles.leads:
+            answer(())
+            return
+        going = self._begin(slot, grace_s)
+        going.add_done_callback(lambda _: answer(() if going.cancelled() else going.result()))
+
+    async def leave(self, grace_s: float) -> None:
+        """Hand over before this replica ends, to whoever is the least behind. Bounded.
+
+        Without a quorum there is nobody to hand over to, nor in a group of one, and nothing
+        happens.
+        """
+        if not (self._roles.leads and self._has_others()):
+            return
+        going = self._begin(None, grace_s)
+        await asyncio.wait((going,))
+        if not going.cancelled():
+            going.result()
+            await asyncio.wait((self._begun,), timeout=BEGIN_S)
+
+    def _has_others(self) -> bool:
+        return self._clock.monotonic_ns() < self._log.may_act_until_ns < FOREVER_NS
+
+    def stop(self) -> None:
+        """Give up what is under way."""
+        if self._going is not None:
+            self._going.cancel()
+
+    def _begin(self, slot: int | None, grace_s: float) -> asyncio.Task[tuple[CutOff, ...]]:
+        """Begin to hand over, or join what is under way: a reign ends once.
+
+        Whoever gives functions the least time is heard: it may be a process that has to end.
+        """
+        until_s = self._loop.time() + grace_s
+        if self._going is None or self._going.done() or not self._roles.is_leaving:
+            self.stop()  # That of an earlier reign may still wait for a function (HO-5).
+            self._begun = self._loop.create_future()
+            self._until_s, self._grace = until_s, None
+            self._roles.leave()
+            self._going = self._loop.create_task(self._hand_over(slot, grace_s))
+        elif until_s < self._until_s:
+            self._until_s = until_s
+            if self._grace is not None:
+                self._grace.reschedule(until_s)
+        return self._going
+
+    async def _hand_over(self, slot: int | None, grace_s: float) -> tuple[CutOff, ...]:
+        roles, log = self._roles, self._log
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(self._until_s) as self._grace:
+                await self._runner.idle(grace_s)
+        self._grace = None
+        cut_off = await self._cut_off() if roles.is_leaving else ()
+        if roles.is_leaving:
+            with suppress(NotPrimary, EngineStopped, TimeoutError):
+                async with asyncio.timeout(COMMIT_S):
+                    await self._here.committed(log.appended)
+        if roles.is_leaving:  # Else the reign has ended by itself meanwhile.
+            log.hand_over(slot, self._next_has_begun)
+        return cut_off
+
+    async def _cut_off(self) -> tuple[CutOff, ...]:
+        """Ask what still runs to stop, and tell of it: it runs again on the next primary."""
+        how = "handing over the lead; it runs again on the next primary"
+        running = tell_cut_off(self._runner.running, how)
+        if running:
+            self._runner.cut_off()
+            await self._runner.idle(UNWIND_S)
+        return tuple(CutOff(attempt.run.key, attempt.op.name) for attempt in running)
+
+    def _next_has_begun(self) -> None:
+        if not self._begun.done():
+            self._begun.set_result(None)

@@ -1,0 +1,355 @@
+"""Putting an engine together whose replica is one of a group: directory, node, seat.
+
+    application's loop                      the node's thread
+    Core ── Roles ── Seat ═══ units, news ═══ GroupNode ── MemberLog
+                                                 └── Peers ── the other replicas
+
+A replica on an empty directory, or on that of an engine that ran alone, first waits until its
+group is founded (`fusee.runtime.backends.bootstrap` lets the application go on meanwhile). Then the
+log is read and the node listens. Whether there is a quorum is the business of the calls that
+follow.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.addresses import split_address
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
+from fusee.base.limits import LOG_KEPT_BYTES
+from fusee.base.logging import logger
+from fusee.base.version import __version__
+from fusee.engine.run_table import DamagedTable
+from fusee.io.disk.calibration import calibrate
+from fusee.io.disk.directory import Directory
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.host.background import StillWorking, beside
+from fusee.io.wal.files import read_superblock
+from fusee.io.wal.replica_open import NobodyHasIt
+from fusee.node.admin.bootstrap import Naming, await_founding
+from fusee.node.admin.initial_checkpoint import founding_checkpoint
+from fusee.node.history_file import HistoryFile
+from fusee.node.node_thread import NodeThread
+from fusee.node.replica_log_driver import MemberLog
+from fusee.node.replicated_commit_log import Seat
+from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.runtime.backends.standalone import (
+    SEAL_SLOW_S,
+    Assembly,
+    Membership,
+    Opening,
+    RunAfter,
+    abandon,
+)
+from fusee.store.stores import StoreFiles
+from fusee.vr.reconfig.members import is_replaced
+from fusee.wire.hello import self_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
+    from fusee.engine.projection.fold import StoreState
+    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.wakeup import Wake
+    from fusee.io.net.tls import Tls
+    from fusee.log.device import Device
+    from fusee.log.superblock import Superblock
+    from fusee.runtime.cluster import Cluster
+    from fusee.runtime.store_sync.startup import Stored
+    from fusee.store.stores import Stores
+    from fusee.vr.status import NodeStatus
+    from fusee.wire.hello import Self
+
+LOGGER = logger("fusee")
+_NO_BACKUP = (
+    "A replica of a group must not return on a backup of its directory: it would deny what it has"
+    " acknowledged since, and the group may lose that."
+)
+
+
+async def assemble_member(
+    path: Path,
+    cluster: Cluster,
+    surroundings: Surroundings,
+    opening: Opening,
+    clock: Clock,
+    wake: Wake,
+) -> Assembly:
+    """Open the directory of a replica, join its group and take the engine's seat in it.
+
+    Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, and
+    OSError where the address cannot be had; nothing is held then.
+    """
+    opening.cluster = cluster
+    surroundings = replace(surroundings, timing=surroundings.timing or cluster.timing)
+    tls = opening.tls = cluster.tls()
+    directory = Directory.acquire(path)
+    path = directory.path  # The application may go to another working directory.
+    device: FileDevice | None = None
+    thread: NodeThread | None = None
+    space = Space(wake)
+    try:
+        measure = partial(calibrate, path)
+        calibration = await beside(measure, "fusee-calibration", surroundings.run_aside, wake)
+        device = FileDevice(path, calibration.method, calibration.flush_ns)
+        device.remove_unfinished()
+        stores = StoreFiles(path)
+        superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
+        me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
+        open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
+        store = ReplicaStore(stores, superblock, wake)
+        history = HistoryFile(path, superblock.group_id)
+        thread = NodeThread(
+            me, open_log, surroundings, wake, tls, shelf=store.shelf, history_file=history
+        )
+        await open_node(thread, store, me, cluster)
+        assembly = take_seat(thread, space, clock, store, cluster.me)
+    except BaseException as error:
+        _end(thread, directory)
+        abandon(directory, device)
+        if isinstance(error, StillWorking):
+            raise asyncio.CancelledError from error
+        is_refused = isinstance(error, (DirectoryRefused, AcknowledgedDataLost))
+        if is_refused and not isinstance(error, NobodyHasIt):
+            error.add_note(_NO_BACKUP)
+        raise
+    assembly.directory, assembly.device = directory, device
+    return assembly
+
+
+async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: Cluster) -> None:
+    """Let the node read its log, listen, and call the other members."""
+    assert me.own is not None, "who is to have no slot is refused before"
+    own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
+    others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
+    addresses = {one.slot: split_address(one.address) for one in others}
+    store.on_ruined = thread.lack_store
+    await thread.open(*(cluster.listen or own))
+    thread.call(addresses)
+
+
+def take_seat(
+    thread: NodeThread,
+    space: Space,
+    clock: Clock,
+    store: ReplicaStore,
+    name: str,
+    mark_bytes: int = LOG_KEPT_BYTES // 2,
+) -> MemberAssembly:
+    """Return the parts below an engine whose node is open. `name` is the replica's.
+
+    Raises `DirectoryRefused`.
+    """
+    store.has_others = thread.has_others
+    stored = store.open()
+    seat = Seat(thread, thread.news, clock)
+    fold = stored.recovery
+    return MemberAssembly(
+        seat,
+        fold.table,
+        SEAL_SLOW_S,
+        thread.reports,
+        stored,
+        membership=Membership(
+            seat,
+            fold,
+            thread.calls,
+            name,
+            thread.handovers.listen,
+            store.is_going,
+            thread.lag_probe.measure,
+            requests=thread.requests,
+        ),
+        seat=seat,
+        thread=thread,
+        space=space,
+        store=store,
+        mark_bytes=mark_bytes,
+    )
+
+
+@dataclass(slots=True, kw_only=True)
+class MemberAssembly(Assembly):
+    """The parts below an engine whose node has a thread of its own, with the device and the log."""
+
+    seat: Seat
+    thread: NodeThread
+    space: Space
+    store: ReplicaStore
+
+    def begin(
+        self, on_space: Callable[[bool], None], on_store: Callable[[], None], run_after: RunAfter
+    ) -> None:
+        """Let the node speak to the engine."""
+        self.space.listen(on_space)
+        self.store.on_new = on_store
+        self.thread.attach(partial(run_after, self.seat.hear))
+
+    def measure(self, measurements: Measurements) -> None:
+        """Tell the node's thread, which has the log and the connections."""
+        self.thread.measure(measurements)
+
+    def come_to_mark(self, store_op: int, state: StoreState) -> None:
+        """Tell the node of a checkpoint."""
+        self.thread.made(store_op, self.store.come_to_mark(store_op, state))
+
+    def note_stuck(self, is_stuck: bool) -> None:
+        """Tell the node, which lets another replica lead."""
+        self.thread.note_stuck(is_stuck)
+
+    @property
+    def has_new_store(self) -> bool:  # type: ignore[override]
+        """Whether the node has exchanged the store."""
+        return self.store.has_new
+
+    def distrust(self, cause: BaseException | None) -> None:
+        """A store that does not fit the group's log is not to be opened again, either (RS-13)."""
+        Assembly.distrust(self, cause)
+        if isinstance(cause, DamagedTable):
+            self.store.condemn()
+
+    def wants_mark(self) -> bool:
+        """Return whether another replica has asked for a checkpoint."""
+        return self.store.shelf.is_wanted
+
+    def exchange_store(self) -> Stored:
+        """Open the store of another replica."""
+        return self.store.exchange()
+
+    def status(self) -> NodeStatus:
+        """How the replica stands in its group."""
+        return self.thread.status()
+
+    def release(self) -> None:
+        """End the node's thread, then let go of the directory."""
+        _end(self.thread, self.directory)
+        if self.directory is not None:
+            self.directory.release()
+
+
+def _end(thread: NodeThread | None, directory: Directory | None) -> None:
+    """End the node's thread; a directory with a write that hangs stays locked."""
+    if thread is not None and not thread.close() and directory is not None:
+        directory.withhold_release("a write has not returned")
+
+
+class Space:
+    """Whether the disk of the node runs full, told on the engine's loop."""
+
+    def __init__(self, wake: Wake) -> None:
+        self._wake = wake
+        self._on_space: Callable[[bool], None] | None = None
+        self._is_low = False
+
+    def listen(self, on_space: Callable[[bool], None]) -> None:
+        """Say who hears of it."""
+        self._on_space = on_space
+        on_space(self._is_low)
+
+    def tell(self, is_low: bool) -> None:
+        """Any thread: space is low, or no more."""
+        if is_low != self._is_low:
+            self._is_low = is_low
+            self._wake(self._tell)
+
+    def _tell(self) -> None:
+        if self._on_space is not None:
+            self._on_space(self._is_low)
+
+
+async def await_group(
+    device: Device,
+    stores: Stores,
+    cluster: Cluster,
+    surroundings: Surroundings,
+    tls: Tls | None,
+    opening: Opening,
+) -> Superblock:
+    """Return what the directory says of its group; while it is of none, wait to be founded."""
+    superblock = read_superblock(device)
+    if superblock is not None and superblock.is_of_group:
+        return superblock
+    named = tuple(cluster.replicas.values())
+    me = Naming(cluster.name, cluster.me, cluster.replicas[cluster.me], __version__, named)
+    host, port = cluster.listen or split_address(me.address)
+    waiting = partial(_tell_blank, cluster, opening)
+    try:
+        return await await_founding(
+            device,
+            me,
+            surroundings,
+            host,
+            port,
+            tls,
+            on_waiting=waiting,
+            checkpoint=partial(founding_checkpoint, device, stores),
+        )
+    finally:
+        opening.is_blank = False
+
+
+def _tell_blank(cluster: Cluster, opening: Opening) -> None:
+    opening.is_blank = True
+    if opening.on_blank is not None:
+        opening.on_blank()
+    files = cluster.tls_files
+    secured = (
+        f" --tls-cert {files.certificate} --tls-key {files.key} --tls-ca {files.authority}"
+        if files is not None
+        else ""
+    )
+    target = f"--seed {','.join(cluster.replicas.values())}{secured}"
+    advice: list[str] = []
+    if len(cluster.replicas) > 1:
+        # An empty directory does not show whether the group exists, so both cases are named.
+        advice += [
+            "If the group exists and this replica has lost its disk: fusee cluster replace"
+            f" {cluster.me} --with {cluster.replicas[cluster.me]} {target}",
+            "If it is an additional replica of a running group: fusee cluster grow",
+        ]
+    advice.append(f"If the group is new, once all replicas wait: fusee cluster init {target}")
+    LOGGER.warning(
+        "replica %s belongs to no group yet and waits for one\n  %s",
+        cluster.me,
+        "\n  ".join(advice),
+    )
+
+
+def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
+    """Return what this replica says of itself. The committed table wins over the code."""
+    own = superblock.own
+    if own is None:
+        raise DirectoryRefused(
+            f"this directory was a replica of its group until epoch {superblock.epoch}, when"
+            " another one took its slot. The group lacks nothing of it: begin with an empty one"
+        )
+    if own.name != cluster.me:
+        raise DirectoryRefused(
+            f"this directory is replica {own.name} of its group, and the code says"
+            f" Cluster({cluster.me!r}, ...): the directory or the name is another replica's"
+        )
+    if is_replaced(superblock):
+        LOGGER.warning(
+            "another replica has the place of %s since epoch %d. This one only hands on what the"
+            " group may lack, and takes no part: once the group has a primary, end it for good",
+            own.name,
+            superblock.epoch,
+        )
+    for member in (own if one.slot == own.slot else one for one in superblock.members):
+        said = cluster.replicas.get(member.name)
+        if said is not None and split_address(said) != split_address(member.address):
+            LOGGER.warning(
+                "replica %s is at %s by the table of its group, and at %s by the code; the table"
+                " counts",
+                member.name,
+                member.address,
+                said,
+            )
+    cluster.check_secured({one.name: one.address for one in (*superblock.members, own)})
+    return self_of(superblock, cluster.name, __version__)

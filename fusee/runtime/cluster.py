@@ -1,0 +1,137 @@
+"""`Cluster`: which replica of a group this is, and where all of them are."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from datetime import timedelta
+from ipaddress import ip_address
+from pathlib import Path
+
+from fusee.base.addresses import join_address, plain_address, split_address
+from fusee.base.durations import to_us
+from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
+from fusee.base.names import LABEL
+from fusee.io.net.tls import Tls, TlsFiles
+from fusee.runtime.config import tls_files_of
+from fusee.vr.quorum import GROUP_SIZES
+from fusee.vr.state import Timing
+
+
+class Cluster:
+    """A group of one, three or five replicas of an application, one of them this process.
+
+        Cluster("a", {"a": "10.0.0.1:7001", "b": "10.0.0.2:7001", "c": "10.0.0.3:7001"},
+                name="orders", certificates="/etc/fusee/tls")
+
+    me: this replica. replicas: where each can be reached by the others, "host:port". name: the
+    cluster's. certificates: the directory that has `ca.pem`, `<me>.pem` and `<me>.key`, as
+    `fusee cluster certs` makes them, or cert-manager's `ca.crt`, `tls.crt` and `tls.key`.
+    listen: what to bind, default this replica's own address.
+    plain: True talks without TLS, for networks that are secured otherwise; on loopback that
+    needs no word. cert_file, key_file, ca_file: the three PEM files by name, instead of the
+    directory or to override one of its files.
+
+    silence_timeout: how long backups wait for a silent primary before they replace it, from 150 ms
+    to one hour. It matters for a host that hangs; a killed process is noticed at once.
+    max_silence_timeout: the limit for back-off. If a primary was replaced because its process
+    paused, the group waits twice that pause for the next few minutes, but no longer than this. The
+    default is 60 s, or `silence_timeout` if that is longer. Equal values turn back-off off.
+    Both are durations: "500ms", a timedelta, or seconds. Give every replica the same values.
+
+    A group of one is as durable as its disk, and `fusee cluster grow` makes it three while it runs.
+    Once the group is founded its own table of members counts, not these addresses.
+    """
+
+    def __init__(
+        self,
+        me: str,
+        replicas: Mapping[str, str],
+        *,
+        name: str = "fusee",
+        certificates: str | os.PathLike[str] | None = None,
+        listen: str | None = None,
+        plain: bool = False,
+        silence_timeout: str | timedelta | float = "1s",
+        max_silence_timeout: str | timedelta | float | None = None,
+        cert_file: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+    ) -> None:
+        """Raises ValueError for what cannot be a group."""
+        for label in (name, *replicas):
+            if not LABEL.fullmatch(label):
+                raise ValueError(
+                    f"{label!r}: names of clusters and replicas are of lower case letters, digits"
+                    " and inner hyphens, at most 63"
+                )
+        if me not in replicas:
+            raise ValueError(f"Cluster({me!r}, ...): this replica is not among {list(replicas)}")
+        if len(replicas) not in GROUP_SIZES:
+            raise ValueError(f"a group has one, three or five replicas, not {len(replicas)}")
+        addresses = {replica: split_address(text) for replica, text in replicas.items()}
+        if len(set(addresses.values())) != len(addresses):
+            raise ValueError("two replicas have one address")
+        self.me = me
+        self.name = name
+        self.replicas = {replica: plain_address(text) for replica, text in replicas.items()}
+        self.listen = None if listen is None else split_address(listen)
+        self.certificates = None if certificates is None else Path(certificates)
+        files = tls_files_of(me, certificates, cert_file, key_file, ca_file)
+        self.tls_files = None if files is None else TlsFiles(*files)
+        self.timing = _timing(silence_timeout, max_silence_timeout)
+        self._plain = plain
+        self.check_secured(replicas)
+
+    def check_secured(self, replicas: Mapping[str, str]) -> None:
+        """Raise ValueError if these addresses need TLS, and neither it nor `plain` was given."""
+        if self.tls_files is not None or self._plain:
+            return
+        far = [
+            f"replica {name} is not on this machine"
+            for name, address in replicas.items()
+            if not _is_loopback(split_address(address)[0])
+        ]
+        if self.listen is not None and not _is_loopback(self.listen[0]):
+            far.append(f"listen={join_address(*self.listen)!r} lets other machines in")
+        if far:
+            raise ValueError(
+                f"{far[0]} and there are no certificates: pass"
+                " certificates=DIR (`fusee cluster certs` makes some to try it), or plain=True"
+                " where the network is secured otherwise"
+            )
+
+    def tls(self) -> Tls | None:
+        """Return what secures the connections, None without certificates. Raises `TlsRefused`."""
+        return None if self.tls_files is None else Tls(self.tls_files)
+
+
+def _timing(silence: str | timedelta | float, limit: str | timedelta | float | None) -> Timing:
+    silence_ns = _timeout_ns("silence_timeout", silence)
+    if limit is None:
+        limit_ns = max(silence_ns, Timing().silence_max_ns)
+    else:
+        limit_ns = _timeout_ns("max_silence_timeout", limit)
+    if limit_ns < silence_ns:
+        raise ValueError(
+            f"max_silence_timeout={limit!r} is shorter than silence_timeout={silence!r}; make them"
+            " equal to turn back-off off"
+        )
+    return Timing(silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns)
+
+
+def _timeout_ns(name: str, value: str | timedelta | float) -> int:
+    try:
+        timeout_ns = 1000 * to_us(value)
+    except (TypeError, ValueError) as error:
+        raise type(error)(f"{name}: {error}") from None
+    if not SILENCE_NS_MIN <= timeout_ns <= SILENCE_NS_MAX:
+        raise ValueError(f'{name}={value!r} is out of range: use from "150ms" to "1h"')
+    return timeout_ns
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

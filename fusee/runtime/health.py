@@ -1,0 +1,89 @@
+"""An engine's vitals, from before it is opened until after it is closed.
+
+Whoever asks has an `Observer` of its own, on its own thread. It reads what the engine and the
+node publish, and leaves no trace there.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.admin.health.apply_lag import Trail
+from fusee.admin.health.checks import Certificate, Stage, Vitals
+from fusee.runtime.loop_probe import Pulse
+from fusee.vr.status import Condition
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+    from fusee.engine.roles import Roles
+    from fusee.io.host.wakeup import Wake
+    from fusee.io.net.tls import Tls
+    from fusee.runtime.backends.standalone import Opening
+    from fusee.runtime.lifecycle import Life
+    from fusee.vr.status import NodeStatus
+
+
+class Observer:
+    """Looks at one engine for one who asks. All calls come from one thread."""
+
+    def __init__(
+        self, opening: Opening, life: Callable[[], Life | None], clock: Clock, wake: Wake | None
+    ) -> None:
+        """`wake` reaches the application's loop; None for who is on it."""
+        self._opening = opening
+        self._life = life
+        self._clock = clock
+        self._pulse = Pulse(wake, clock) if wake is not None else None
+        self._trail = Trail()
+
+    def look(self) -> Vitals:
+        """Return how the engine is now."""
+        opening = self._opening
+        cluster, tls = opening.cluster, opening.tls
+        vitals = Vitals(
+            stage=Stage.BLANK if opening.is_blank else Stage.OPENING,
+            replica=None if cluster is None else cluster.me,
+            cluster=None if cluster is None else cluster.name,
+            group_id=opening.group_id.hex(),
+            certificate=None if tls is None else _certificate_of(tls),
+            stopped=opening.failure,
+            loop_silent_ms=self._pulse.feel() if self._pulse is not None else 0.0,
+        )
+        life = self._life()
+        if life is None or not life.was_opened:
+            return vitals
+        assembly, member = life.assembly, life.member
+        status = assembly.status()
+        return replace(
+            vitals,
+            stage=Stage.CLOSING if life.core.closing else Stage.OPEN,
+            stopped=_why_stopped(life, status),
+            status=status,
+            measurements=life.measurements,
+            leads=member is None or member.roles.leads,
+            has_quorum=assembly.node.may_act_until_ns > self._clock.monotonic_ns(),
+            lag_ms=0.0 if member is None or status is None else self._lag_ms(status, member.roles),
+        )
+
+    def _lag_ms(self, status: NodeStatus, roles: Roles) -> float | None:
+        committed_op = status.commit_op if status.is_leading else status.told_op
+        # Who leads has made all there is.
+        taken_op = status.commit_op if roles.leads else roles.folded_op
+        return self._trail.look(taken_op, committed_op, self._clock.monotonic_ns())
+
+
+def _certificate_of(tls: Tls) -> Certificate:
+    return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected)
+
+
+def _why_stopped(life: Life, status: NodeStatus | None) -> str:
+    """The node's own word comes first: the loop on which the engine hears of it may hang."""
+    if life.stopped is not None:
+        return repr(life.stopped)
+    if status is None or status.condition is not Condition.STOPPED or life.core.closing:
+        return ""
+    return status.stopped

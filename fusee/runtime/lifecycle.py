@@ -1,0 +1,363 @@
+"""The life of one open engine: opening, running, stopping, closing.
+
+Opening and closing are written so that every way out releases what was taken: the lock, the
+device, threads, coroutines. Close always returns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import EngineStopped
+from fusee.base.logging import logger
+from fusee.client.local import Client
+from fusee.engine.commit_log import Stopped
+from fusee.engine.core import Core
+from fusee.engine.ops.step import keep_arrived
+from fusee.engine.residency.takeover import Waking
+from fusee.engine.run_state import Run
+from fusee.executor.attempt import tell_cut_off
+from fusee.executor.runner import StepRunner
+from fusee.io.host import fork
+from fusee.io.host.wakeup import wake_loop
+from fusee.journal.machine import JournalLimits
+from fusee.loop.illegal import refuse
+from fusee.loop.install import install_run_semantics
+from fusee.loop.ordered import check_ordered_set
+from fusee.loop.workflow_loop import in_workflow_code
+from fusee.record.failure.recorded import repr_of, text_of
+from fusee.runtime.backends.standalone import Assemble, Assembly
+from fusee.runtime.final_flush import flush_rest
+from fusee.runtime.flush_coalescer import Gathering
+from fusee.runtime.loader import Loader
+from fusee.runtime.pump import Pump
+from fusee.runtime.service_list import metrics_service, services_of
+from fusee.runtime.tick_scheduler import Housekeeping
+from fusee.sdk.registry import Registry
+from fusee.sdk.run_log import emit
+
+if TYPE_CHECKING:
+    from fusee.api.requests import Caller
+    from fusee.base.measurements import Measurements
+    from fusee.io.host.environment import Surroundings
+    from fusee.runtime.backends.roles import Member
+    from fusee.runtime.backends.standalone import Membership
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.service import Service
+    from fusee.runtime.store_sync.feeder import Filing
+
+LOGGER = logger("fusee")
+EXIT_CODE_STOPPED = 70
+RUNS_BACK_MAX = 50
+"""How many runs of the store one iteration brings back, when the engine has been opened."""
+
+
+class Life:
+    """Everything that exists while an engine is open."""
+
+    client: Caller
+    """Takes the calls of this engine, whoever answers them."""
+    here: Client
+    """Answers them, where this engine leads."""
+    core: Core
+    pump: Pump
+    housekeeping: Housekeeping
+    runner: StepRunner
+    assembly: Assembly
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        assemble: Assemble,
+        registry: Registry,
+        config: EngineConfig,
+        surroundings: Surroundings,
+        *,
+        has_admin: bool,
+    ) -> None:
+        self.loop = loop
+        self.wake_loop = wake_loop(loop)
+        self.registry = registry
+        self.config = config
+        self.surroundings = surroundings
+        self.has_admin = has_admin
+        self.stopped: BaseException | None = None
+        self._assemble = assemble
+        self.member: Member | None = None
+        """The engine's part in its group; None where nobody else can lead."""
+        self.filing: Filing | None = None
+        self.services: list[Service] = []
+        """Those that have started, in that order."""
+        self.wants_metrics = False
+        self.measurements: Measurements | None = None
+        """What the engine has measured; None until it is open and has a health endpoint."""
+        self._closed = False
+        self._generation = fork.generation
+        self._end: asyncio.Future[None] = loop.create_future()
+        self.was_opened = False
+        """Whether opening succeeded; true also after the end."""
+
+    async def open(self) -> None:
+        """Open: recover the runs, lead a new view, and let open runs go on."""
+        install_run_semantics()
+        check_ordered_set()
+        assembled = self._assemble(self.surroundings.clock, self.wake_loop)
+        self.assembly = assembled if isinstance(assembled, Assembly) else await assembled
+        release = self.assembly.release
+        try:
+            for report in self.assembly.reports:
+                LOGGER.warning("%s", report)
+            self._wire()
+            release = self._finish
+            for service in services_of(self):
+                service.start()
+                self.services.append(service)
+            self.assembly.begin(self.note_space, self._on_store_news, self.pump.run_after)
+            if self.member is None:
+                self._go_on()
+            self.pump.wake()
+        except BaseException:
+            release()  # `__aexit__` does not run when `__aenter__` fails.
+            raise
+        self.was_opened = True
+
+    def enable_metrics(self) -> None:
+        """Measure the work from now on, or from the opening. Idempotent."""
+        if self.wants_metrics:
+            return
+        self.wants_metrics = True
+        if self.was_opened and not self._closed:
+            service = metrics_service(self)
+            service.start()
+            self.services.append(service)
+
+    def _go_on(self) -> None:
+        """Let the open runs go on; a member's do when it leads."""
+        waking = self.core.waking = Waking(self.core, None)
+        self.core.parking.begin()
+        waking.go_on()
+
+    def _wire(self) -> None:
+        assembly, loop, surroundings = self.assembly, self.loop, self.surroundings
+        threads = surroundings.make_threads(self.config.sync_threads, self.wake_loop)
+        self._threads = threads
+        self.runner = StepRunner(
+            loop,
+            threads,
+            surroundings,
+            async_steps=self.config.async_steps,
+            sync_steps=self.config.sync_threads,
+            process_steps=self.config.step_processes,
+            on_interrupt=self._interrupted,
+            on_bug=assembly.node.stop,
+        )
+        self.core = Core(
+            assembly.node,
+            table=assembly.table,
+            steps=self.runner,
+            load_program=Loader(
+                self.registry, lambda: self.core, surroundings.entropy, surroundings.python
+            ).load,
+            say=emit,
+            wake=lambda: None,  # The pump, once there is one.
+            journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
+        )
+        self.runner.bind(self.core)
+        membership = assembly.membership
+        self.here = self.client = Client(
+            self.core,
+            loop,
+            self.check_usable if membership is None else self._check_leads,
+            LOGGER.warning,
+            assembly.node.stop,
+            surroundings.entropy,
+            None if membership is None else membership.log.confirm,
+            python=surroundings.python,
+        )
+        self._wire_pump()
+        if membership is not None:
+            self._join(membership)
+
+    def _join(self, membership: Membership) -> None:
+        """Follow the group, and let calls travel to whoever leads it."""
+        # Loaded here: an engine that is alone need not pay for it.
+        from fusee.runtime.backends.roles import Member
+
+        self.member = Member(
+            self.here,
+            membership,
+            self.registry,
+            self.loop,
+            self.runner,
+            clock=self.surroundings.clock,
+            accepts_unknown_workflows=self.config.accept_unknown_workflows,
+            check_usable=self.check_usable,
+            wake=self.pump.wake,
+        )
+        self.client = self.member.client
+
+    def _wire_pump(self) -> None:
+        assembly, surroundings = self.assembly, self.surroundings
+        self.pump = Pump(
+            self.loop,
+            self.core,
+            assembly.node,
+            steps_in_flight=self.runner.in_flight,
+            yield_gil=assembly.yield_gil,
+            gathering=None if assembly.node.is_instant else Gathering(surroundings.clock),
+            seal_delay_s=assembly.seal_delay_s,
+            clock_look_s=surroundings.clock_look_s,
+            turns_max=surroundings.turns_max,
+            on_turned=self._turned,
+        )
+        self.core.wake = self.pump.wake
+        self.housekeeping = Housekeeping(
+            self.loop, assembly.node, partial(self.pump.guarded, self._tick_services)
+        )
+        assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
+
+    def note_space(self, is_low: bool) -> None:
+        """Refuse new runs while the disk is nearly full."""
+        self.core.storage_full = is_low
+
+    def _turned(self) -> None:
+        """After each iteration: resume what waited for room, and schedule the housekeeping."""
+        if self.member is None:
+            if not self.core.returning.is_over:
+                self.core.returning.look(RUNS_BACK_MAX)
+                if self.core.waking is not None:
+                    self.core.waking.go_on()
+                self.pump.wake()  # For the next runs, or for the timers that waited for the last.
+        elif self.core.draining:
+            # A backup iterates only to fold batches, and its store reads them from the same cache.
+            self.housekeeping.make_due()
+        self.housekeeping.note_activity()
+        if self.runner.has_waiting:
+            self.runner.start_waiting()
+        if self.here.waiting_for_room:
+            self.here.room_again()
+
+    def _tick_services(self) -> None:
+        for service in self.services:
+            service.tick()
+
+    def _on_store_news(self) -> None:
+        """Another replica's store has arrived, or another replica waits for a checkpoint."""
+        self.housekeeping.make_due()
+        self.pump.wake()
+
+    def check_usable(self) -> None:
+        """Raise when the engine cannot take calls: closed, stopped, forked, another loop."""
+        if self.stopped is not None:
+            raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
+        if self._closed or not self.was_opened:
+            raise EngineStopped("the engine is closed")
+        if fork.generation != self._generation and self.assembly.directory is not None:
+            self.assembly.directory.check_owner()
+        loop = asyncio.get_running_loop()
+        if loop is not self.loop:
+            if in_workflow_code():
+                refuse("a call of an engine", "move it into ctx.step(...), or use ctx.external(id)")
+            raise RuntimeError("the engine belongs to another event loop; call it there")
+
+    def _check_leads(self) -> None:
+        """Raise when the engine itself cannot answer calls."""
+        self.check_usable()
+        if self.member is not None:
+            self.member.check_leads()
+
+    # ------------------------------------------------------------ stopping
+
+    def _on_stop(self, stopped: Stopped) -> None:
+        """The log has stopped: gates never open, waiters hear it, health fails."""
+        cause = stopped.reason
+        self.stopped = cause if cause is not None else EngineStopped()
+        self.core.gate.shut_for_good()
+        self.core.drain()
+        self.runner.stop()
+        self.assembly.distrust(cause)
+        error = EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", cause)
+        error.__cause__ = cause
+        LOGGER.critical("the engine has stopped and its process should end: %s", repr_of(cause))
+        self._tell_waiters(error)
+        if self.config.on_stop == "exit":
+            os._exit(EXIT_CODE_STOPPED)
+
+    def fail(self, error: BaseException) -> None:
+        """The engine was to open while the application ran already, and could not."""
+        self.stopped = error
+        LOGGER.critical("the engine could not be opened and its process should end: %r", error)
+        if self.config.on_stop == "exit":
+            os._exit(EXIT_CODE_STOPPED)
+
+    def _tell_waiters(self, error: EngineStopped) -> None:
+        self.here.stop(error)
+        if self.member is not None:
+            self.member.stop(error)
+
+    def _interrupted(self, error: BaseException) -> None:
+        """A step raised SystemExit or KeyboardInterrupt: drain; asyncio ends the program."""
+        self.core.drain()
+        self._tell_waiters(EngineStopped(f"a step raised {error!r}; the engine is draining", error))
+
+    # ------------------------------------------------------------ closing
+
+    async def close(self, drain_s: float) -> None:
+        """Close; see `Engine.close`. Who comes second waits for the first."""
+        if self._closed or not self.was_opened:
+            if self._closed and not self._end.done():
+                await asyncio.wait((self._end,))
+            return
+        self._closed = True
+        self.core.drain()
+        try:
+            if self.stopped is None and self.is_ours():
+                await self._drain(drain_s)
+        finally:
+            self._finish()
+            for service in reversed(self.services):
+                await service.wait_closed()
+
+    def is_ours(self) -> bool:
+        """Whether this is the process that opened the directory, not a child forked later."""
+        directory = self.assembly.directory
+        return directory is None or directory.is_owner
+
+    async def _drain(self, drain_s: float) -> None:
+        """Let running functions finish, then cut them off; write what they brought."""
+        deadline = self.loop.time() + drain_s
+        try:
+            if self.member is not None:
+                # Half of the time: all runs of the group wait for this (HO-3).
+                await self.member.handover.leave(drain_s / 2)
+            await self.runner.idle(deadline - self.loop.time())
+        finally:
+            tell_cut_off(self.runner.running, "closing; it runs again after the next open")
+            self.runner.stop()
+        await self.runner.idle(drain_s / 2)
+        for run in self.core.table.open_runs():
+            keep_arrived(self.core, run)
+        await flush_rest(self.assembly.node, self.here, drain_s / 2)
+
+    def _finish(self) -> None:
+        """Release everything. Runs on every way out, does not wait, and leaves nothing undone."""
+        with ExitStack() as releases:
+            releases.callback(self._end.set_result, None)
+            releases.callback(self.assembly.release)
+            for service in self.services:
+                releases.callback(service.close)
+            releases.callback(self._threads.close)
+            self.pump.close()
+            self.housekeeping.close()
+            self.runner.stop()
+            # Runs replayed only to be asked something are in no table, but wait for a turn.
+            for run in [*self.core.table.in_memory(), *self.core.ready]:
+                if isinstance(run, Run):
+                    self.core.unload(run)
+            self.core.unwind_some(len(self.core.detached))
+            self.core.gate.shut_for_good()
+            self._tell_waiters(EngineStopped("the engine was closed"))

@@ -1,0 +1,97 @@
+"""Load the code of a run: find its workflow and build its `Activation`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.version import __version__
+from fusee.engine.commands.messages import stage
+from fusee.engine.list_types import NO_CODE
+from fusee.engine.run_state import Held
+from fusee.record.kinds import Started
+from fusee.sdk.activation import Activation, LegacyActivation
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.program import Program
+    from fusee.engine.run_state import Run
+    from fusee.journal.machine import Machine
+    from fusee.journal.texts import RunFacts
+    from fusee.sdk.ops.search import Described
+    from fusee.sdk.registry import Registry
+
+
+def _no_code(registry: Registry, run: Run, facts: RunFacts) -> Held:
+    versions = ", ".join(registry.versions(facts.workflow)) or "none"
+    return Held(
+        NO_CODE,
+        f"run {run.key} is of {facts.workflow}@{facts.version}, which is not registered "
+        f"(registered versions: {versions}); open the engine with that version",
+        is_meant=registry.is_empty,  # As by a command that only brings a signal.
+    )
+
+
+class Loader:
+    """Loads the code of runs for one engine. Implements `sdk.activation.RunServices`."""
+
+    def __init__(
+        self,
+        registry: Registry,
+        core_of: Callable[[], Core],
+        entropy: Callable[[int], bytes],
+        python: str,
+    ) -> None:
+        """`core_of` returns the engine, which is made after its loader."""
+        self._registry = registry
+        self._core_of = core_of
+        self.entropy = entropy
+        self._python = python
+
+    def load(self, run: Run, machine: Machine) -> Program | Held:
+        """Return the code of a run before its first turn, or why the run is held."""
+        facts = machine.facts
+        workflow = self._registry.find(facts.workflow, facts.version)
+        if workflow is None:
+            return _no_code(self._registry, run, facts)
+        if facts.format_level < NEWEST_LEVEL:
+            return LegacyActivation(workflow, machine, run, self)
+        return Activation(workflow, machine, run, self)
+
+    def now_us(self) -> int:
+        """Return the time of the group."""
+        return self._core_of().log.now_us()
+
+    def stage(self, run: Run, position: int, target_id: str, name: str, payload: bytes) -> None:
+        """Add a signal for another run to the present turn."""
+        stage(self._core_of(), run, position, target_id, name, payload)
+
+    def begin_next(
+        self,
+        run: Run,
+        search: Described,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        version: str | None,
+    ) -> Callable[[], Started]:
+        """Encode the arguments of the next run, and return a function that makes its start."""
+        started, find = run.facts(), self._registry.find
+        version = version or started.version
+        # Of a version that is not here the next run says so, and waits for it.
+        code = find(started.workflow, version) or find(started.workflow, started.version)
+        assert code is not None, "the code that calls this is registered"
+        payload = code.signature.check(args, kwargs)
+        return lambda: Started(
+            started.workflow,
+            version,
+            payload,
+            started.request_id,
+            self.now_us(),
+            self._python,
+            __version__,
+            code.retention_s,
+            search.attributes,
+            started.trace_context,
+            self._core_of().log.format_level,
+        )

@@ -1,0 +1,184 @@
+"""The service that keeps the `Measurements` of an engine up to date.
+
+It runs only in an engine that has a health endpoint. It counts committed work with each tick, and
+has one timer for what must also be measured while the engine idles: the lag of the event loop, the
+held runs and the free space.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import sqlite3
+from collections import Counter
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import FuseeError
+from fusee.base.measurements import DiskUsage, Measurements
+from fusee.engine.list_types import NO_CODE, Wanted
+from fusee.engine.meter import Meter
+from fusee.io.host.background import StillWorking
+from fusee.log.batch import BatchKind, sections
+from fusee.log.segment import segment_number, spare_number
+from fusee.record.group import decode_section
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.runtime.lifecycle import Life
+
+TIMER_S = 0.25
+DISK_EVERY_S = 10.0
+HELD_PAUSE_S_MIN, HELD_PAUSE_S_MAX = 1.0, 60.0
+HELD_PAUSE_FACTOR = 20
+"""A count of held runs may read every open run. The pause after it is this many times as long."""
+_WITHOUT_CODE = Wanted(f"held = '{NO_CODE}' GROUP BY workflow")
+
+
+class MetricsService(Service):
+    """Connects the parts of an engine to one `Measurements`, and samples the rest."""
+
+    _timer: asyncio.TimerHandle
+
+    def __init__(self, life: Life) -> None:
+        self._life = life
+        self._measurements = Measurements(name for name, _ in life.registry.code)
+        self._meter = Meter(
+            self._measurements, life.core.gate, life.surroundings.clock.monotonic_ns
+        )
+        self._sampled_op = life.core.log.committed_op
+        self._disk_due_s = self._held_due_s = 0.0
+        self._is_reading_disk = False
+        self._held_task: asyncio.Task[None] | None = None
+        self._held_counted_at: tuple[int, int, int] | None = None
+        """The reign, the number of holds and the commit when held runs were last counted."""
+
+    def start(self) -> None:
+        life = self._life
+        life.core.meter = life.runner.meter = self._meter
+        life.assembly.measure(self._measurements)
+        if life.assembly.device is not None:
+            self._measurements.calibrated_write_s = life.assembly.device.flush_ns / 1e9
+        life.measurements = self._measurements
+        self._set_timer()
+
+    def tick(self) -> None:
+        """Count what has committed, and read the gauges."""
+        core, measurements = self._life.core, self._measurements
+        self._meter.count_committed()
+        measurements.applied_op = core.table.index.applied_op
+        if core.gate.shut:  # Only the primary knows these (MX-2).
+            measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
+            return
+        measurements.open_runs = core.table.open_count
+        measurements.pending_timers = len(core.timers)
+        self._sample_batch()
+
+    def close(self) -> None:
+        self._timer.cancel()
+        self.tick()
+        if self._held_task is not None:
+            self._held_task.cancel()
+
+    async def wait_closed(self) -> None:
+        if self._held_task is not None:
+            await asyncio.wait((self._held_task,))
+
+    def _sample_batch(self) -> None:
+        """Measure the newest committed batch, which the node still has in memory."""
+        node = self._life.assembly.node
+        if node.committed_op == self._sampled_op or not node.batches_written:
+            return
+        self._sampled_op = node.committed_op
+        for batch in node.read(node.committed_op, 0):
+            if batch.kind == BatchKind.DATA:
+                groups = sum(len(decode_section(section)) for _, section in sections(batch))
+                self._measurements.batch_groups.observe(groups)
+                self._measurements.batch_bytes.observe(len(batch.data))
+
+    # ------------------------------------------------------------ the timer
+
+    def _set_timer(self) -> None:
+        loop = self._life.loop
+        self._timer = loop.call_later(TIMER_S, self._on_timer, loop.time() + TIMER_S)
+
+    def _on_timer(self, due_s: float) -> None:
+        life = self._life
+        now_s = life.loop.time()
+        self._measurements.loop_lag.observe(max(0.0, now_s - due_s))
+        self._set_timer()
+        self.tick()
+        if life.core.closing:
+            return
+        if now_s >= self._held_due_s and self._held_task is None and self._may_held_differ():
+            self._held_task = life.loop.create_task(self._update_held(), name="fusee-held-runs")
+        directory = life.assembly.directory
+        if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
+            self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
+            try:
+                life.surroundings.run_aside(partial(self._read_disk, directory.path), "fusee-usage")
+            except RuntimeError:  # The system gives no more threads now.
+                self._is_reading_disk = False
+
+    def _read_disk(self, directory: Path) -> None:
+        """Runs in a thread, because a file system may hang."""
+        with suppress(OSError):  # A segment was renamed meanwhile. The last reading stays.
+            usage = shutil.disk_usage(directory)
+            log_bytes = sum(
+                (directory / name).stat().st_size
+                for name in os.listdir(directory)
+                if segment_number(name) is not None or spare_number(name) is not None
+            )
+            self._measurements.disk = DiskUsage(usage.total, usage.free, log_bytes)
+        self._is_reading_disk = False
+
+    # ------------------------------------------------------------ held runs
+
+    def _may_held_differ(self) -> bool:
+        """A primary without held runs counts them once, and then only after it holds a run."""
+        log, held = self._life.core.log, self._measurements.held_runs
+        if self._life.core.gate.shut:
+            return False
+        if held is None or self._held_counted_at is None:
+            return True
+        reign, hold_count, committed_op = self._held_counted_at
+        if (reign, hold_count) != (log.reign, self._meter.hold_count):
+            return True
+        return bool(held) and committed_op != log.committed_op
+
+    async def _update_held(self) -> None:
+        core, loop = self._life.core, self._life.loop
+        began_s, reign = loop.time(), core.log.reign
+        counted_at = reign, self._meter.hold_count, core.log.committed_op
+        try:
+            held = await self._count_held()
+            if core.log.reign == reign and not core.gate.shut:
+                self._measurements.held_runs = held
+                self._held_counted_at = counted_at
+        except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
+            pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
+        finally:
+            pause_s = HELD_PAUSE_FACTOR * (loop.time() - began_s)
+            pause_s = min(max(pause_s, HELD_PAUSE_S_MIN), HELD_PAUSE_S_MAX)
+            self._held_due_s, self._held_task = loop.time() + pause_s, None
+
+    async def _count_held(self) -> dict[tuple[str, str], int]:
+        """Count by workflow and reason. Only the run store knows the parked runs without code."""
+        life, label_of = self._life, self._measurements.label_of
+        held: Counter[tuple[str, str]] = Counter()
+        if life.filing is not None:
+            without_code = await life.filing.finding.count(_WITHOUT_CODE)
+            for workflow, count in without_code.groups.items():
+                held[label_of(workflow or ""), NO_CODE] += count
+        in_memory = Counter(
+            # The reason "hold_on:KeyError" names a class, which is no bounded label.
+            (label_of(run.facts().workflow), run.held.reason.partition(":")[0])
+            for run in life.core.table.open_runs()
+            if run.held is not None
+        )
+        # The store has the no-code runs in memory too, but only once their start has committed.
+        return dict(held | in_memory)

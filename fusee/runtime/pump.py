@@ -1,0 +1,209 @@
+"""The pump: what the engine does in one iteration of the application's loop.
+
+    timers due -> ready turns (at most 64) -> one flush -> gates open, step functions start
+
+The flush comes after every ready turn, so one write carries all the turns of a round. If the write
+completes inline and its steps return at once, the pump goes on with another round instead of
+passing through the event loop, until the turns of the iteration are used up (SP-1). The pump runs
+only when there is something to do: `wake` schedules it once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio import _set_running_loop
+from typing import TYPE_CHECKING, TypeVarTuple
+
+from fusee.engine.due_timers import fire_timers
+from fusee.engine.turns import run_turns
+from fusee.loop.asyncgens import AsyncgenHooks
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sized
+
+    from fusee.engine.core import Core
+    from fusee.runtime.backends.engine_node import EngineNode
+    from fusee.runtime.flush_coalescer import Gathering
+
+Args = TypeVarTuple("Args")
+
+WRITE_TURNS = 8
+"""An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
+_NO_PLACE_DELAY_S = 1.0
+"""How soon a seal is tried again that found its segment full."""
+
+
+class Pump:
+    """Turns one engine on the application's loop."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        core: Core,
+        node: EngineNode,
+        *,
+        steps_in_flight: Sized,
+        yield_gil: Callable[[], None] | None,
+        gathering: Gathering | None,
+        seal_delay_s: float,
+        clock_look_s: float,
+        turns_max: int,
+        on_turned: Callable[[], None],
+    ) -> None:
+        """`steps_in_flight` holds the step functions that have started and not returned."""
+        self.iterations = 0
+        self._hooks = AsyncgenHooks()
+        self._loop = loop
+        self._core = core
+        self._node = node
+        self._steps_in_flight = steps_in_flight
+        self._yield_gil = yield_gil
+        self._gathering = gathering
+        self._seal_delay_s = seal_delay_s
+        self._clock_look_s = clock_look_s
+        self.turns_max = turns_max
+        """How many turns the next iteration may take."""
+        self._on_turned = on_turned
+        self._scheduled = False
+        self._closed = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_due_us = 0
+        self._seal: asyncio.TimerHandle | None = None
+        self._sealed_at_batch = 0
+
+    def wake(self) -> None:
+        """Run soon, on the application's loop. Called there only."""
+        if not self._scheduled and not self._closed:
+            self._scheduled = self._core.is_awake = True
+            self._loop.call_soon(self._run)
+
+    def run_after(self, callback: Callable[[*Args], None], *args: *Args) -> None:
+        """Call `callback`, which reports commits from another thread, and iterate right away.
+
+        This saves a chain of steps one pass through the event loop for each commit. If the commits
+        answered a caller, the iteration waits for that pass, so that the caller's next request
+        joins its batch (SP-2). Call this only from the loop, never from inside the engine.
+        """
+        if self._scheduled:
+            callback(*args)
+            return
+        self._scheduled = self._core.is_awake = True
+        self._core.has_answered = False
+        try:
+            callback(*args)
+        except BaseException:
+            self._loop.call_soon(self._run)
+            raise
+        if self._core.has_answered:
+            self._loop.call_soon(self._run)
+        else:
+            self._run()
+
+    def close(self) -> None:
+        """Never run again."""
+        self._closed = True
+        self._hooks.restore()
+        for handle in (self._timer, self._seal):
+            if handle is not None:
+                handle.cancel()
+
+    def _run(self) -> None:
+        if self._closed:
+            return
+        self.iterations += 1
+        self._hooks.ensure()
+        self.guarded(self._iterate)
+
+    def guarded(self, work: Callable[[], None]) -> None:
+        """Do work of the engine, and stop the engine if it raises."""
+        try:
+            work()
+        except BaseException as error:
+            # A failed assert, a bug, Ctrl-C inside workflow code: nothing may commit after it.
+            self._node.stop(error)
+            if not isinstance(error, Exception):
+                raise
+
+    def _iterate(self) -> None:
+        core, node, gathering = self._core, self._node, self._gathering
+        ready, timers, due = core.ready, core.timers, core.parking.due
+        turns_left = self.turns_max
+        core.has_answered = False
+        while True:
+            if timers.live or due:
+                fire_timers(core, self.turns_max)
+            try:
+                turns = run_turns(core, turns_left, self._yield_gil if node.busy else None)
+            finally:
+                _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
+            # At least one a round: retries without delay go round without any turn.
+            turns_left -= turns or 1
+            if core.starting:
+                while core.starting:
+                    core.start(core.starting.popleft())
+                if ready and turns_left > 0:
+                    continue  # What read-only steps brought may share this flush.
+            if gathering and (ready or gathering.turns) and self._gathers(gathering, turns_left):
+                break
+            flushed = node.flush()
+            if node.is_instant:
+                goes_on = turns_left > 0 and (flushed or bool(ready))
+            else:
+                # Only whole rounds, and only while no caller and no step waits for the loop.
+                turns_left -= WRITE_TURNS
+                is_awaited = core.has_answered or self._steps_in_flight
+                goes_on = flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
+            if not goes_on or core.draining:
+                break
+        core.is_awake = self._scheduled = False
+        if timers.live:
+            self._arm_timer()
+        if ((ready or due) and not (core.draining or node.is_full)) or node.can_flush:
+            self.wake()
+        elif self._seal is None and not node.is_instant and node.needs_seal:
+            self._arm_seal(self._seal_delay_s)
+        self._on_turned()
+
+    def _gathers(self, gathering: Gathering, turns_left: int) -> bool:
+        """Return whether to leave this round's groups to the next flush (GN-11)."""
+        can_turn = not (self._core.draining or self._node.is_full)
+        turns_ahead = len(self._core.ready) if can_turn else 0
+        return gathering.goes_on(self.turns_max - turns_left, turns_ahead)
+
+    # ------------------------------------------------------------ timers
+
+    def _arm_timer(self) -> None:
+        due_us = self._core.timers.next_due_us()
+        if due_us is None or (self._timer is not None and self._timer_due_us <= due_us):
+            return
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer_due_us = due_us
+        # Due times are wall-clock times: somebody may set the clock meanwhile.
+        delay_s = (due_us - self._core.log.now_us()) / 1e6
+        self._timer = self._loop.call_later(
+            min(max(delay_s, 0.0), self._clock_look_s), self._timer_rang
+        )
+
+    def _timer_rang(self) -> None:
+        self._timer = None
+        self.wake()
+
+    # ------------------------------------------------------------ seals
+
+    def _arm_seal(self, delay_s: float) -> None:
+        self._sealed_at_batch = self._node.batches_written
+        self._seal = self._loop.call_later(delay_s, self._seal_due)
+
+    def _seal_due(self) -> None:
+        """Seal when nothing was written since the delay began; else begin a new delay."""
+        self._seal = None
+        if self._closed or self._scheduled:
+            return  # The last iteration of a busy period sets the timer again.
+        node = self._node
+        was_idle = not node.busy and node.batches_written == self._sealed_at_batch
+        if was_idle and node.seal_if_idle():
+            return
+        if node.needs_seal and node.stopped is None:
+            # Idle and not sealed: the segment is full, and the next one may be long in coming.
+            self._arm_seal(_NO_PLACE_DELAY_S if was_idle else self._seal_delay_s)

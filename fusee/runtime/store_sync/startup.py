@@ -1,0 +1,192 @@
+"""The run table of an engine that opens: what its store holds, and the log's batches behind that.
+
+    store, up to its last transaction ──> table <── batches that it has not applied yet, the *tail*
+
+The log is read first. Only when it is in order is the store opened, so a directory that is refused
+is left as it was.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import deque
+from typing import TYPE_CHECKING, Protocol
+
+from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
+from fusee.base.limits import BATCH_CLOSE_BYTES, MIB, SHARD_COUNT
+from fusee.engine.projection.recovery import Recovery
+from fusee.engine.run_table import DamagedTable
+from fusee.store.failures import is_damage
+from fusee.store.location import MemoryPlace
+from fusee.store.reader import Reader
+from fusee.store.validation import doubt, not_now, open_database
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from fusee.engine.residency.timer_index import Dues
+    from fusee.io.wal.recovery_report import Recovered
+    from fusee.io.wal.standalone import FileLog
+    from fusee.log.batch import Batch
+    from fusee.store.database import Database
+    from fusee.store.location import Place
+
+READ_BYTES = 4 * BATCH_CLOSE_BYTES
+KEPT_BYTES_MAX = 128 * MIB
+"""So much of the end of a log is not read twice."""
+
+
+class OpenLog(Protocol):
+    """`FileLog.open` of one directory."""
+
+    def __call__(self, *, on_batch: Callable[[Batch], None], resumes: bool) -> Recovered:
+        """Hand over every batch, or those from where the store was last known to have the rest."""
+        ...
+
+
+class LogNeeded(Exception):
+    """The store lacks batches from before the part of the log that was read."""
+
+
+class LogTail:
+    """The newest batches of a log that is being opened."""
+
+    def __init__(self, *, keeps_all: bool) -> None:
+        """`keeps_all` where the store is to get all of them: then they stay in memory anyway."""
+        self._keeps_all = keeps_all
+        self._batches: deque[Batch] = deque()
+        self._bytes = 0
+
+    def keep(self, batch: Batch) -> None:
+        """Take the next batch."""
+        self._batches.append(batch)
+        self._bytes += len(batch.data)
+        while self._bytes > KEPT_BYTES_MAX and not self._keeps_all:
+            self._bytes -= len(self._batches.popleft().data)
+
+    def from_op(self, from_op: int, log: FileLog) -> Iterator[Sequence[Batch]]:
+        """Return all batches from an op on, piece by piece."""
+        batches = self._batches
+        first_op = batches[0].op if batches else log.head_op + 1
+        while from_op < first_op:
+            found = [batch for batch in log.read(from_op, READ_BYTES) if batch.op < first_op]
+            yield found
+            from_op = found[-1].op + 1
+        while batches:
+            batch = batches.popleft()
+            if batch.op >= from_op:
+                yield (batch,)
+
+
+class Stored:
+    """A store that is open, and the runs that its engine begins with."""
+
+    def __init__(
+        self,
+        database: Database,
+        place: Place,
+        dues: Dues | None = None,
+        on_damage: Callable[[], object] | None = None,
+        store_op: int = 0,
+    ) -> None:
+        """`on_damage` is called where damage is met, on any thread, instead of `place.condemn`.
+
+        Raises `DirectoryRefused`, and has closed the database then.
+        """
+        try:
+            connection = place.connect()
+        except (sqlite3.Error, OSError) as error:
+            database.close()
+            raise not_now(place, error) from error
+        self.database = database
+        self.store_op = store_op
+        """Which of a replica's stores this is: its last transaction may outlast an exchange."""
+        self.on_damage = on_damage or place.condemn
+        self.index = Reader(connection, database.state, self.on_damage)
+        self.recovery = Recovery(SHARD_COUNT, dues, self.index)
+        self._tail: list[Batch] = []
+        self.place = place
+        self.is_in_memory = isinstance(place, MemoryPlace)
+        """Then reader and writer are one connection, and share a thread."""
+
+    def take(self, batches: Sequence[Batch]) -> None:
+        """Take the next committed batches."""
+        for batch in batches:
+            self.recovery.apply(batch)
+        self._tail.extend(batches)
+
+    def hand_on(self) -> list[Batch]:
+        """Return, once, what was taken: the store is still to be fed with it."""
+        tail, self._tail = self._tail, []
+        return tail
+
+    def close(self) -> None:
+        """Let go of a store that nobody feeds."""
+        self.index.close()
+        self.database.close()
+
+
+def open_with_store(place: Place, open_log: OpenLog) -> tuple[Recovered, Stored]:
+    """Open a log, as much of it as its store lacks, and the store; see `open_stored`."""
+
+    def attempt(*, resumes: bool) -> tuple[Recovered, Stored]:
+        tail = LogTail(keeps_all=place.is_empty)
+        recovered = open_log(on_batch=tail.keep, resumes=resumes)
+        return recovered, open_stored(place, recovered.log, tail)
+
+    try:
+        return attempt(resumes=not place.is_empty)
+    except LogNeeded:
+        return attempt(resumes=False)
+
+
+def open_stored(place: Place, log: FileLog, tail: LogTail) -> Stored:
+    """Open the store of a log that is in order, or build it anew from that (RS-6).
+
+    Raises `AcknowledgedDataLost` where the store proves that the log has lost its end,
+    `DirectoryRefused` where it is needed and cannot be used, and `LogNeeded`.
+    """
+    base, group_id = log.superblock.base, log.superblock.group_id
+    database = open_database(place, group_id, base_op=base.op)
+    try:
+        state = database.state
+        if state.applied_op > log.head_op:
+            raise AcknowledgedDataLost(
+                f"the log ends with batch {log.head_op}, and {place.name} holds what batches up to"
+                f" {state.applied_op} said: the end of the log is gone. Nothing was opened. Check"
+                " the disk; bring both back from one backup",
+                (f"{log.file}, op {log.head_op + 1}",),
+            )
+        if state.applied_op < log.begin.op:
+            raise LogNeeded
+        if why_not := doubt(state, _hash_of(state.applied_op, log)):
+            database.close()
+            database = open_database(place, group_id, base_op=base.op, doubt=why_not)
+            if log.begin.op > base.op:
+                raise LogNeeded
+        stored = Stored(database, place)
+        try:
+            for batches in tail.from_op(stored.recovery.op + 1, log):
+                stored.take(batches)
+        except (DamagedTable, RunStoreDamaged) as error:
+            stored.close()
+            if isinstance(cause := error.__cause__, sqlite3.Error) and not is_damage(cause):
+                raise not_now(place, cause) from cause
+            if not state.applied_op:
+                raise
+            # The log is in order, so the rows are not: an older file under a newer WAL, or damage.
+            open_database(place, group_id, base_op=base.op, doubt=str(error)).close()
+            raise LogNeeded from error
+    except BaseException:
+        database.close()
+        raise
+    return stored
+
+
+def _hash_of(op: int, log: FileLog) -> bytes | None:
+    """Return the hash of a batch as the log has it."""
+    if op == log.begin.op:
+        return log.begin.hash
+    if op == log.head_op:
+        return log.head_hash
+    return log.read(op, 1)[0].hash

@@ -1,0 +1,1 @@
+"""The workflow's side of individual operations."""

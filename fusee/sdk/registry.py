@@ -1,0 +1,71 @@
+"""The workflows that an engine was opened with, by name and version."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from fusee.base.errors import UnknownWorkflow
+from fusee.sdk.workflow import Workflow
+
+
+class Registry:
+    """The workflows an engine was opened with. Several versions of a name may be registered."""
+
+    def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
+        self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
+        if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f"workflows={workflows!r}: pass a list of workflows")
+        for workflow in workflows:
+            if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
+                raise TypeError(
+                    "workflows=[...] takes functions decorated with @fusee.workflow, not "
+                    f"{workflow!r}"
+                )
+            _ = workflow.signature  # Resolves names that were undefined at `@workflow`.
+            versions = self._by_name.setdefault(workflow.name, {})
+            other = versions.get(workflow.version)
+            if other is not None and other.fn is not workflow.fn:
+                raise ValueError(
+                    f"two workflows are registered as {workflow.name}@{workflow.version}: give one "
+                    "of them another name= or version="
+                )
+            versions[workflow.version] = workflow
+
+    def __iter__(self) -> Any:
+        return (w for versions in self._by_name.values() for w in versions.values())
+
+    def find(self, name: str, version: str) -> Workflow[Any, Any] | None:
+        """Return the workflow a run started with, None when it is not registered."""
+        return self._by_name.get(name, {}).get(version)
+
+    def newest(self, name: str) -> Workflow[Any, Any]:
+        """Return the highest version of a name. Raises `UnknownWorkflow`."""
+        versions = self._by_name.get(name)
+        if not versions:
+            known = ", ".join(sorted(self._by_name)) or "none"
+            raise UnknownWorkflow(
+                f"no workflow {name!r} is registered (registered: {known}): pass it to "
+                "Engine.open(workflows=[...])"
+            )
+        return versions[max(versions, key=_version_order)]
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the engine runs no code at all."""
+        return not self._by_name
+
+    @property
+    def code(self) -> list[tuple[str, str]]:
+        """The names and versions for which `find` has a workflow."""
+        return [(name, version) for name, versions in self._by_name.items() for version in versions]
+
+    def versions(self, name: str) -> list[str]:
+        """Return the registered versions of a name."""
+        return sorted(self._by_name.get(name, {}), key=_version_order)
+
+
+def _version_order(version: str) -> tuple[tuple[int, int | str], ...]:
+    """Order "2" before "10": digits as numbers, the rest as text."""
+    parts = version.replace("-", ".").split(".")
+    return tuple((0, int(p)) if p.isdigit() else (1, p) for p in parts)

@@ -1,0 +1,392 @@
+"""Keeps a run store up to date: committed batches in, transactions at a pace beside the loop.
+
+    feed ──> queue ── begin ──> (aside) Database.apply ── wake ──> receive ── begin ──> ...
+
+One transaction at a time; the next takes what was fed since. The wait between two makes many
+changes of a run one change of its row. What finds no room in the queue is read from the log when
+its turn comes, so memory is bounded however slow the disk is.
+
+The engine never waits for any of this. A transaction that fails is told once and tried again, for
+the log has its batches. Only a store that is damaged, or whose disk fails, is left alone.
+
+All methods belong to the owner's thread.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from operator import attrgetter
+from typing import TYPE_CHECKING, NamedTuple
+
+from fusee.base.errors import AcknowledgedDataLost, EngineStopped, RunStoreDamaged
+from fusee.base.ids import OpNumber
+from fusee.base.limits import (
+    MIB,
+    STORE_BEHIND_BYTES_MAX,
+    STORE_BEHIND_S_MAX,
+    STORE_QUEUE_BYTES_MAX,
+    STORE_TRANSACTION_BYTES,
+)
+from fusee.base.logging import logger
+from fusee.engine.projection.fold import no_pause
+from fusee.log.batch import BatchKind
+from fusee.store.failures import is_of_a_flush, judged, told
+from fusee.store.lag import Lag, pace_s
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from fusee.base.clock import Clock
+    from fusee.engine.projection.fold import StoreState
+    from fusee.io.host.environment import Aside
+    from fusee.io.host.wakeup import Wake
+    from fusee.log.batch import Batch
+    from fusee.store.database import Database
+    from fusee.store.reader import Reader
+
+LOGGER = logger("fusee")
+RETRY_S = 1.0
+LOAD_S = 0.05
+"""The log of a group says nothing while it asks its disk. So soon it is asked again."""
+SAVEPOINT_BYTES = 32 * MIB
+SAVEPOINT_S = 10.0
+"""A savepoint is a flush beside those of the log. Until there is one the log keeps its segments."""
+MARK_S = 5.0
+"""So long a mark may take that another replica waits for."""
+HASTE_BYTES = 16 * MIB
+CLOSE_S_MAX = 10.0
+
+Then = Callable[["BaseException | None"], object]
+
+
+class _Done(NamedTuple):
+    """How a transaction ended."""
+
+    batches: Sequence[Batch]
+    is_savepoint: bool
+    is_mark: bool
+    error: BaseException | None
+
+
+class Keeper:
+    """Implements `engine.index.RunStore`."""
+
+    queue_bytes_max = STORE_QUEUE_BYTES_MAX
+    _mark_by_ns: int | None = None
+    """By then there is a checkpoint that another replica waits for."""
+    _is_loading = False
+    """The log did not have the next batch at hand."""
+    _is_given_up = False
+    """What a transaction still brings would be taken for news of the next store."""
+
+    def __init__(
+        self,
+        database: Database,
+        index: Reader,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        wake: Wake,
+        clock: Clock,
+        run_aside: Callable[[Callable[[], None], str], Aside],
+        read: Callable[[OpNumber, int], Sequence[Batch]],
+        on_savepoint: Callable[[OpNumber, bytes], object],
+        on_applied: Callable[[], object] = lambda: None,
+        at_mark: Callable[[StoreState], object] = lambda state: None,
+        pause: Callable[[], None] = no_pause,
+        scrub: Callable[[], None] = no_pause,
+    ) -> None:
+        """`read` returns committed batches from an op on, as `CommitLog.read` does.
+
+        `on_savepoint` is told up to which batch the store is durable, and its hash: the log needs
+        no batch up to there any more (RS-5). `at_mark` is called where the store stands at a mark
+        of the log, flushed, on the thread of its transactions; it raises nothing. `pause` lets the
+        owner's thread have the GIL, where transactions have a thread of their own. `scrub` is
+        called there behind those that nobody waits for, and raises nothing (RS-22).
+        """
+        self.index = index
+        self.failure: BaseException | None = None
+        """Why the last transaction failed, None if it did not."""
+        self._database = database
+        self._loop, self._wake = loop, wake
+        self._monotonic_ns = clock.monotonic_ns
+        self._run_aside = run_aside
+        self._read = read
+        self._on_savepoint, self._on_applied = on_savepoint, on_applied
+        self._at_mark = at_mark
+        self._pause, self._scrub = pause, scrub
+        self._queue: deque[Batch] = deque()
+        self._queue_bytes = 0
+        applied_op = database.state.applied_op
+        self._taken_op = self._saved_op = applied_op
+        self._fed_op: int = applied_op
+        self.fed_bytes = self.marked_bytes = 0
+        """How much was fed, and how much up to the last mark."""
+        self._applied_bytes = self._saved_bytes = 0
+        self._saved_ns = self._monotonic_ns()
+        self._lag = Lag(applied_op, self._saved_ns)
+        self._working: Aside | None = None
+        self._done: _Done | None = None
+        self._timer: asyncio.Handle | None = None
+        self._timer_due_s = 0.0
+        """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
+        self._waiting: list[tuple[int, Then]] = []
+        self._is_closed = False
+
+    # ------------------------------------------------------------ what the engine sees
+
+    def feed(self, batches: Sequence[Batch]) -> None:
+        """Take the next committed batches, in order of op."""
+        if self.index.applied_op == self._fed_op:
+            self._lag.begin(self._monotonic_ns())
+        for batch in batches:
+            assert batch.op == self._fed_op + 1, "batches come in order"
+            size_bytes = len(batch.data)
+            self._fed_op = batch.op
+            self.fed_bytes += size_bytes
+            if batch.kind == BatchKind.CHECKPOINT_MARK:
+                self.marked_bytes = self.fed_bytes
+            is_next = batch.op == self._taken_op + len(self._queue) + 1
+            if is_next and self._queue_bytes + size_bytes <= self.queue_bytes_max:
+                self._queue.append(batch)
+                self._queue_bytes += size_bytes
+        self._plan()
+
+    @property
+    def fed_op(self) -> int:
+        """The last batch that was fed."""
+        return self._fed_op
+
+    @property
+    def is_writing(self) -> bool:
+        """Whether a transaction is under way; behind `close`, one that hangs."""
+        return self._working is not None
+
+    @property
+    def bytes_behind(self) -> int:
+        """How much was fed and is not applied yet."""
+        return self.fed_bytes - self._applied_bytes
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether new work must wait for the store (RS-10)."""
+        if self.bytes_behind == 0:
+            return False
+        behind_s = (self._monotonic_ns() - self._lag.level_ns) / 1e9
+        return self.bytes_behind > STORE_BEHIND_BYTES_MAX or behind_s > STORE_BEHIND_S_MAX
+
+    def when_applied(self, op: int, then: Then) -> None:
+        """Call `then` once the index has a batch; with the failure if it will not.
+
+        One that is committed and not fed yet will be.
+        """
+        if self.index.applied_op >= op:
+            then(None)
+        elif isinstance(self.failure, RunStoreDamaged):
+            then(self.failure)
+        else:
+            self._waiting.append((op, then))
+            self._plan()
+
+    def await_mark(self) -> bool:
+        """Make a checkpoint at the next mark, or in `MARK_S` without one; say if that is news.
+
+        C-14: a group that waits for who is to take the checkpoint decides no mark.
+        """
+        is_new = self._mark_by_ns is None
+        if is_new:
+            self._mark_by_ns = self._monotonic_ns() + int(MARK_S * 1e9)
+            self._plan()
+        return is_new
+
+    def close(self, *, is_replaced: bool = False) -> None:
+        """Apply what is in the queue, make it durable, and let go of the database. Bounded.
+
+        What a failing or hanging disk does not take is in the log. Where another store has taken
+        the place of this one nothing is written any more, and nothing waited for: the loop goes on.
+        """
+        self._stop_timer()
+        self._is_closed = True
+        if self._working is not None and not is_replaced:
+            self._working.join(CLOSE_S_MAX)
+            self._receive()
+        if is_replaced or isinstance(self.failure, RunStoreDamaged):
+            self._is_given_up = True
+            self.index.close()
+            if self._working is None:  # Closed under its writer, SQLite would wait for that.
+                self._database.close()
+            self._tell_waiting(EngineStopped())
+        elif self._working is None:
+            self._work(self._take(STORE_QUEUE_BYTES_MAX), is_savepoint=True).join(CLOSE_S_MAX)
+            self._receive()
+
+    # ------------------------------------------------------------ one transaction after the other
+
+    def _plan(self) -> None:
+        """See to it that the next transaction begins in time."""
+        if self._working is not None or self._is_closed:
+            return
+        if isinstance(self.failure, RunStoreDamaged):
+            return
+        if self.failure is not None:
+            delay_s = RETRY_S
+        elif self._is_loading:
+            delay_s = LOAD_S
+        elif self._fed_op > self._taken_op:
+            is_enough = self.bytes_behind >= STORE_TRANSACTION_BYTES
+            is_urgent = self._waiting or is_enough or self.is_behind
+            delay_s = 0.0 if is_urgent else pace_s(self._database.changed_rows)
+        elif self._mark_by_ns is not None:
+            delay_s = max(0.0, (self._mark_by_ns - self._monotonic_ns()) / 1e9)
+        elif self._taken_op > self._saved_op:
+            delay_s = SAVEPOINT_S
+        else:
+            return
+        due_s = self._loop.time() + delay_s
+        if self._timer is not None:
+            if self._timer_due_s <= due_s:
+                return
+            self._timer.cancel()
+        self._timer_due_s = due_s
+        self._timer = self._loop.call_at(due_s, self._begin)
+
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _begin(self) -> None:
+        self._timer = None
+        batches = self._take(STORE_TRANSACTION_BYTES)
+        is_savepoint = (
+            self._monotonic_ns() - self._saved_ns >= SAVEPOINT_S * 1e9
+            or self.fed_bytes - self._saved_bytes >= SAVEPOINT_BYTES
+        )
+        if batches or self._is_mark_due or (is_savepoint and self._taken_op > self._saved_op):
+            self._work(batches, is_savepoint=is_savepoint)
+        else:
+            self._plan()
+
+    @property
+    def _is_mark_due(self) -> bool:
+        return self._mark_by_ns is not None and self._monotonic_ns() >= self._mark_by_ns
+
+    def _take(self, bytes_max: int) -> list[Batch]:
+        """Take what the next transaction applies. It ends with a mark, where there is one."""
+        if not self._queue and self._fed_op > self._taken_op:
+            self._read_on(bytes_max)
+        batches: list[Batch] = []
+        size_bytes = 0
+        while self._queue and (not batches or size_bytes + len(self._queue[0].data) <= bytes_max):
+            batch = self._queue.popleft()
+            batches.append(batch)
+            size_bytes += len(batch.data)
+            if batch.kind == BatchKind.CHECKPOINT_MARK:
+                break
+        self._taken_op += len(batches)
+        assert self._taken_op <= self._fed_op, "the store is never ahead of the run table (RS-1)"
+        self._queue_bytes -= size_bytes
+        return batches
+
+    def _read_on(self, bytes_max: int) -> None:
+        """Get from the log what has found no room in the queue; later, if it cannot be read now."""
+        try:
+            found = self._read(OpNumber(self._taken_op + 1), bytes_max)
+        except (OSError, AcknowledgedDataLost) as error:
+            self._failed(_Done((), False, False, error))
+        else:
+            self._is_loading = not found
+            self._put_back([batch for batch in found if batch.op <= self._fed_op])
+
+    def _put_back(self, batches: Sequence[Batch]) -> None:
+        self._queue.extendleft(reversed(batches))
+        self._queue_bytes += _size_bytes(batches)
+
+    def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> Aside:
+        is_last = self._is_closed
+        # Who falls behind takes what the interpreter gives.
+        is_hasty = is_last or self.bytes_behind > HASTE_BYTES
+        self._database.pause = no_pause if is_hasty else self._pause
+        has_mark = bool(batches) and batches[-1].kind == BatchKind.CHECKPOINT_MARK
+        is_mark = has_mark or self._is_mark_due
+        is_savepoint = is_savepoint or is_mark
+        scrub = no_pause if is_hasty or self._waiting else self._scrub
+
+        def work() -> None:
+            error: BaseException | None = None
+            try:
+                self._database.apply(batches, is_savepoint=is_savepoint)
+                if not self._is_given_up:
+                    if is_mark:
+                        self._at_mark(self._database.state)
+                    scrub()
+            except BaseException as raised:
+                self.index.has_flush_failed |= is_of_a_flush(raised)
+                error = judged(raised)
+                # One that is written no more is made up for, too (C-17). Before it closes: RS-29.
+                self.index.note(error)
+            if is_last:
+                self.index.close()
+                self._database.close()
+            self._done = _Done(batches, is_savepoint, is_mark, error)
+            self._wake(self._receive)
+
+        self._working = working = self._run_aside(work, "fusee-store")
+        return working
+
+    def _receive(self) -> None:
+        """Learn how a transaction ended."""
+        done, self._done = self._done, None
+        if done is None:
+            return  # It was waited for, and has been heard of.
+        self._working = None
+        if self._is_given_up:
+            self._database.close()
+        elif done.error is None:
+            self._applied(done)
+        else:
+            self._failed(done)
+        self._plan()
+
+    def _applied(self, done: _Done) -> None:
+        if self.failure is not None:
+            LOGGER.warning("the run store is written again")
+            self.failure = None
+        state = self.index.state = self._database.state
+        self._applied_bytes += _size_bytes(done.batches)
+        self._lag.applied(state.applied_op, self._fed_op, self._monotonic_ns())
+        if done.is_mark:
+            self._mark_by_ns = None
+        if done.is_savepoint:
+            self._saved_op, self._saved_ns = state.applied_op, self._monotonic_ns()
+            self._saved_bytes = self._applied_bytes
+            self._on_savepoint(OpNumber(state.applied_op), state.applied_hash)
+        if self._is_closed:
+            self._tell_waiting(EngineStopped())
+            return  # There is nothing left to look at.
+        waiting, self._waiting = self._waiting, []
+        for op, then in waiting:
+            self.when_applied(op, then)
+        self._on_applied()
+
+    def _failed(self, done: _Done) -> None:
+        self._taken_op -= len(done.batches)
+        self._put_back(done.batches)
+        error = done.error
+        assert error is not None
+        if type(self.failure) is not type(error):
+            LOGGER.error(
+                "the run store falls behind, the log keeps what it lacks: %s", error, exc_info=error
+            )
+        before, self.failure = self.failure, error
+        if before is not None or isinstance(error, RunStoreDamaged):
+            self._tell_waiting(told(error))
+
+    def _tell_waiting(self, error: BaseException) -> None:
+        waiting, self._waiting = self._waiting, []
+        for _, then in waiting:
+            then(error)
+
+
+def _size_bytes(batches: Sequence[Batch]) -> int:
+    return sum(map(len, map(attrgetter("data"), batches)))

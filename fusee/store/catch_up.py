@@ -1,0 +1,52 @@
+"""Bringing a run store that no engine feeds up to the end of the log beside it."""
+
+from __future__ import annotations
+
+import sqlite3
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import DirectoryRefused, RunStoreDamaged
+from fusee.base.limits import STORE_TRANSACTION_BYTES
+from fusee.store.validation import doubt
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.log.batch import Batch
+    from fusee.log.superblock import BatchId
+    from fusee.store.database import Database
+
+
+def follow(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None:
+    """Apply what a store lacks of a log, all of which comes, from the batch behind `begin` on.
+
+    Raises `DirectoryRefused` where they do not belong together (RS-6), and what `batches` raises.
+    """
+    state = database.state
+    known = {begin.op: begin.hash}
+    lacking: list[Batch] = []
+    size_bytes = 0
+    try:
+        for batch in batches:
+            if batch.op == state.applied_op:
+                known[batch.op] = batch.hash
+            if batch.op <= state.applied_op:
+                continue
+            lacking.append(batch)
+            size_bytes += len(batch.data)
+            if size_bytes >= STORE_TRANSACTION_BYTES:
+                database.apply(lacking)
+                lacking, size_bytes = [], 0
+        if why_not := doubt(state, known.get(state.applied_op)):
+            raise RunStoreDamaged(why_not)
+        database.apply(lacking)
+    except sqlite3.OperationalError as error:
+        raise DirectoryRefused(
+            f"the run store cannot be brought up to date: {error}. See to the free space where it"
+            " lies, and where temporary files go (TMPDIR), then try again"
+        ) from error
+    except (RunStoreDamaged, sqlite3.DatabaseError) as error:
+        raise DirectoryRefused(
+            f"the run store cannot be used with the log beside it: {error}. Bring both back from"
+            " one backup; in a group, take the directory of another replica"
+        ) from error

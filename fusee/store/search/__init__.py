@@ -1,0 +1,1 @@
+"""Answer list and count queries from the run store."""

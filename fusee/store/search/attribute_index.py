@@ -1,0 +1,78 @@
+"""Writes the table by which runs are found; what a run has stands in its own row.
+
+Values are bound one by one and in many rows a statement: texts of numbers would lose the last bit
+of some, and `Total = 0.1` would find nothing.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.record.attributes import read_attributes
+from fusee.store.sqlite_version import ANY, STRICT_WITHOUT_ROWID
+
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Iterator, Sequence
+
+    from fusee.engine.projection.fold import Change, RunRow
+
+ATTRIBUTES = f"""
+CREATE TABLE attributes (
+    number INTEGER NOT NULL,
+    key TEXT NOT NULL,
+    kind INTEGER NOT NULL,
+    value {ANY} NOT NULL,
+    PRIMARY KEY (number, key, kind, value)
+) {STRICT_WITHOUT_ROWID};
+CREATE INDEX attributes_by_value ON attributes (key, kind, value, number);
+CREATE TRIGGER attributes_of_run AFTER DELETE ON runs WHEN old.search != '' BEGIN
+    DELETE FROM attributes WHERE number = old.number;
+END;
+CREATE INDEX runs_by_workflow ON runs (workflow);
+CREATE INDEX runs_closed ON runs (closed_us) WHERE closed_us > 0;
+"""
+"""What lists need beside `runs`."""
+
+ROWS_AT_ONCE_MAX = 1_000
+"""A run may have 128 KiB of attributes, and SQLite takes no text over 1 GB, nor more than 32,766
+parameters in a statement."""
+_UPDATE = (
+    "UPDATE runs SET search = json_extract(value, '$[1]') FROM json_each(?)"
+    " WHERE runs.number = json_extract(value, '$[0]')"
+)
+_DELETE = (
+    "DELETE FROM attributes WHERE number IN (SELECT json_extract(value, '$[0]') FROM json_each(?))"
+)
+_encode_json = msgspec.json.Encoder().encode
+
+
+def write_attributes(connection: sqlite3.Connection, changes: Sequence[Change]) -> None:
+    """Write the attributes of new runs, and those that have changed."""
+    new = [change.row for change in changes if not change.is_described]
+    changed = [change.row for change in changes if change.is_described]
+    for first in range(0, len(changed), ROWS_AT_ONCE_MAX):
+        some_runs = changed[first : first + ROWS_AT_ONCE_MAX]
+        rows = _encode_json([(row.number, row.search) for row in some_runs]).decode()
+        connection.execute(_UPDATE, (rows,))
+        connection.execute(_DELETE, (rows,))
+    for rows, values in bound_rows((*new, *changed)):
+        connection.execute(f"INSERT INTO attributes {rows}", values)
+
+
+def bound_rows(runs: Sequence[RunRow]) -> Iterator[tuple[str, list[object]]]:
+    """Yield the rows that runs have in the table, some at a time: as SQL, and its parameters."""
+    found = [value for row in runs if row.search for value in _values(row)]
+    for first in range(0, len(found), ROWS_AT_ONCE_MAX):
+        some = found[first : first + ROWS_AT_ONCE_MAX]
+        places = ", ".join(["(?, ?, ?, ?)"] * len(some))
+        yield f"VALUES {places}", [value for row in some for value in row]
+
+
+def _values(row: RunRow) -> Iterator[tuple[int, str, int, object]]:
+    for name, attribute in read_attributes(row.search).items():
+        value = attribute.value
+        for item in dict.fromkeys(value) if isinstance(value, tuple) else (value,):
+            yield row.number, name, attribute.kind, item

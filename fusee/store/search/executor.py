@@ -1,0 +1,338 @@
+"""Answers queries for runs from one store.
+
+A list goes through runs in its own order and stops when it is long enough. So it begins with the
+tests that an index knows: if few runs pass one of them, with these; else with those of an equality,
+which an index has in the order of lists; else with all, newest first. It looks before it chooses,
+since SQLite has no idea how many runs a customer has.
+
+Each answer is of one moment of the store. Belongs to one thread at a time.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import msgspec
+
+from fusee.base.durations import instant
+from fusee.base.errors import BadQuery, RunStoreDamaged
+from fusee.base.limits import PAGE_RUNS_MAX
+from fusee.engine.describe import RunRow, RunStatus
+from fusee.engine.list_types import NO_CODE, Found, RunCount
+from fusee.engine.projection.fold import RunRow as StoredRow
+from fusee.record.attributes import AttributeKind, read_attributes
+from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
+from fusee.search.expressions import All, IsNull
+from fusee.search.parser import parse
+from fusee.search.resolve import resolve
+from fusee.search.tokenizer import bad
+from fusee.store.failures import is_damage, unreadable
+from fusee.store.rows import check_row, one_moment
+from fusee.store.search.sql import (
+    CODE,
+    HELD_RUNS,
+    STATUSES,
+    WHY_HELD,
+    Sql,
+    begins_at_number,
+    joined,
+    numbers,
+    parameter,
+    sql,
+    where,
+)
+from fusee.store.sqlite_version import MATERIALIZED
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Sequence
+
+    from fusee.engine.list_types import Held, Wanted
+    from fusee.search.expressions import Condition, Order, Search
+
+RARE_RUNS = 1_000
+"""Runs that are fetched and sorted in a few milliseconds."""
+KEYS_MAX = 1_000
+"""So many attributes are looked through for a name that is like a wrong one."""
+
+_COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields__, "checksum")))
+_WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
+_GROUPS = {
+    "status": "runs.status",
+    "workflow": "runs.workflow",
+    "version": "runs.version",
+    "held": WHY_HELD,
+}
+_encode_json = msgspec.json.Encoder().encode
+
+
+class _Keys(Mapping[str, frozenset[AttributeKind]]):
+    """The attributes that some run has. Each look is a few steps down an index."""
+
+    def __init__(self, connection: sqlite3.Connection, declared: Mapping[str, int]) -> None:
+        self._execute = connection.execute
+        self._declared = declared
+        self.asked: dict[str, AttributeKind] = {}
+        """Those that were looked for, with one of their kinds."""
+
+    def __getitem__(self, name: str) -> frozenset[AttributeKind]:
+        found = self._execute(
+            "SELECT value FROM json_each(?) AS kinds WHERE EXISTS"
+            " (SELECT 1 FROM attributes WHERE key = ? AND kind = kinds.value)",
+            (_encode_json(list(AttributeKind)).decode(), name),
+        ).fetchall()
+        kinds = frozenset(AttributeKind(kind) for (kind,) in found or [(self._declared[name],)])
+        self.asked[name] = min(kinds)
+        return kinds
+
+    def __iter__(self) -> Iterator[str]:
+        found = self._execute(
+            "WITH RECURSIVE names (name) AS (SELECT min(key) FROM attributes UNION ALL"
+            " SELECT (SELECT min(key) FROM attributes WHERE key > name) FROM names"
+            " WHERE name IS NOT NULL)"
+            " SELECT name FROM names WHERE name IS NOT NULL LIMIT ?",
+            (KEYS_MAX,),
+        )
+        return iter(dict.fromkeys((*(name for (name,) in found.fetchall()), *self._declared)))
+
+    def __len__(self) -> int:
+        return len(list(iter(self)))
+
+
+class _Start(NamedTuple):
+    """Where a list begins to look: a SELECT of numbers."""
+
+    numbers: Sql
+    is_rare: bool
+
+
+class Finder:
+    """Lists and counts runs."""
+
+    def __init__(
+        self,
+        connection: sqlite3.Connection,
+        rare_runs: int = RARE_RUNS,
+        *,
+        code: Sequence[tuple[str, str]] | None = None,
+        on_damage: Callable[[], object] = lambda: None,
+    ) -> None:
+        """`code`: the workflows that are registered, with their versions; None if nobody knows.
+
+        `on_damage` is called when the database proves to be damaged (RS-13).
+        """
+        self._code = code
+        self._connection = connection
+        self._on_damage = on_damage
+        self._rare_runs = rare_runs
+        self._held = Sql("")
+
+    def find(self, wanted: Wanted, held: Held, now_us: int) -> Found:
+        """Return one page of a list. Raises `BadQuery`."""
+        if not 1 <= wanted.limit <= PAGE_RUNS_MAX:
+            raise BadQuery(f"a list comes in pages of 1 to {PAGE_RUNS_MAX} runs")
+        search = parse(wanted.query)
+        if search.group is not None:
+            raise bad(wanted.query, search.group.at, "a list is not grouped; count runs instead")
+        cursor = None if wanted.cursor is None else read_cursor(wanted.cursor, search)
+        declared = wanted.keys
+        if cursor is not None:
+            now_us, declared = cursor.now_us, {**cursor.keys, **declared}
+        with self._one_moment():
+            keys = _Keys(self._connection, declared)
+            resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
+            self._held = _held_runs(held)
+            start = self._start(resolved.where)
+            found: list[tuple[Any, ...]] = []
+            for leg in _legs(resolved, start, keys, cursor):
+                left = wanted.limit + 1 - len(found)
+                found += self._execute(sql("{} LIMIT {}", leg, parameter(left)))
+                if len(found) > wanted.limit:
+                    break
+            rows = [self._row(values[:-2], held) for values in found[: wanted.limit]]
+        next_cursor = None
+        if len(found) > wanted.limit:
+            *_, number, value = found[wanted.limit - 1]
+            next_cursor = cursor_text(Cursor(hash_of(search), now_us, number, value, keys.asked))
+        return Found(rows, next_cursor)
+
+    def count(self, wanted: Wanted, held: Held, now_us: int) -> RunCount:
+        """Count runs. Raises `BadQuery`."""
+        search = parse(wanted.query)
+        if search.order is not None:
+            raise bad(wanted.query, search.order.field.at, "a count has no order; GROUP BY status")
+        with self._one_moment():
+            keys = _Keys(self._connection, wanted.keys)
+            resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
+            self._held = _held_runs(held)
+            start = self._start(resolved.where)
+            runs = Sql("runs") if start is None else _joined_source(start)
+            if start is None and begins_at_number(resolved.where):
+                runs = Sql("runs NOT INDEXED")  # Else it would take a smaller index, and all of it.
+            if resolved.where is not None:
+                runs = sql("{} WHERE {}", runs, where(resolved.where))
+            if search.group is None:
+                ((total,),) = self._execute(sql("SELECT count(*) FROM {}", runs))
+                return RunCount(total)
+            pattern = f"SELECT {_GROUPS[search.group.name]}, count(*) FROM {{}} GROUP BY 1"
+            counts: dict[Any, int] = dict(self._execute(sql(pattern, runs)))
+        total = sum(counts.values())
+        if search.group.name == "status":
+            counts = {str(_WORDS[status]): count for status, count in counts.items()}
+        return RunCount(total, counts)
+
+    def break_off(self) -> None:
+        """End the present answer with an error. From any thread."""
+        self._connection.interrupt()
+
+    def close(self) -> None:
+        """Answer nothing any more."""
+        with suppress(sqlite3.ProgrammingError):  # In memory it is the store's own, and closed.
+            # An interrupt lasts until the next statement, and would leave the WAL behind.
+            self._connection.execute("SELECT 1")
+        self._connection.close()
+
+    # ------------------------------------------------------------ inside
+
+    @contextmanager
+    def _one_moment(self) -> Generator[None]:
+        try:
+            with one_moment(self._connection):
+                yield
+        except (sqlite3.Error, RunStoreDamaged) as error:
+            if is_damage(error):
+                self._on_damage()
+            if isinstance(error, RunStoreDamaged):
+                raise
+            raise unreadable(error) from error
+
+    def _execute(self, statement: Sql) -> list[Any]:
+        if " held" in statement.text:  # The text has no words but ours.
+            pattern = (
+                f"WITH held (number, reason) AS {MATERIALIZED},"
+                f" code (workflow, version) AS {MATERIALIZED} {{}}"
+            )
+            code = Sql(CODE, (_encode_json(self._code).decode(),))
+            statement = sql(pattern, self._held, code, statement)
+        return self._connection.execute(*statement).fetchall()
+
+    def _start(self, condition: Condition | None) -> _Start | None:
+        """Choose the test that a list begins with."""
+        tests = condition.conditions if isinstance(condition, All) else (condition,)
+        starts = [found for test in tests if test is not None and (found := numbers(test))]
+        if not starts:
+            return None
+        counted = "(SELECT count(*) FROM ({} LIMIT {}))"
+        counts = (sql(counted, start, parameter(self._rare_runs)) for start, _ in starts)
+        ((*how_many,),) = self._execute(sql("SELECT {}", joined(", ", counts)))
+        fewest = min(how_many)
+        if fewest < self._rare_runs:
+            found, _ = starts[how_many.index(fewest)]
+            return _Start(sql("SELECT DISTINCT number FROM ({})", found), is_rare=True)
+        in_order = [start for start, is_in_order in starts if is_in_order]
+        return _Start(in_order[0], is_rare=False) if in_order else None
+
+    def _row(self, values: tuple[Any, ...], held: Held) -> RunRow:
+        *columns, checksum = values
+        row = StoredRow(*columns)
+        check_row(row, checksum)
+        lacks_code = self._code is not None and (row.workflow, row.version) not in self._code
+        return RunRow(
+            row.id,
+            row.ordinal,
+            row.workflow,
+            row.version,
+            _WORDS[row.status],
+            None
+            if row.status
+            else held.get((row.id, row.ordinal), NO_CODE if lacks_code else None),
+            instant(row.started_us),
+            instant(row.closed_us) if row.closed_us else None,
+            read_attributes(row.search),
+        )
+
+
+def _held_runs(held: Held) -> Sql:
+    runs = [(*run, reason) for run, reason in held.items()]
+    return Sql(HELD_RUNS, (_encode_json(runs).decode(),))
+
+
+def _joined_source(start: _Start) -> Sql:
+    return sql("({}) AS start CROSS JOIN runs ON runs.number = start.number", start.numbers)
+
+
+def _legs(
+    search: Search, start: _Start | None, keys: _Keys, cursor: Cursor | None
+) -> Iterator[Sql]:
+    """Return the statements of a list, one behind the other: runs without a value come last."""
+    order = search.order
+    if order is None or order.field.name == "started":
+        is_descending = order is None or order.descending
+        yield _by_number(search.where, start, cursor, is_descending=is_descending)
+        return
+    if cursor is None or cursor.value is not None:
+        yield _by_value(search.where, order, start, keys, cursor)
+        cursor = None
+    has_none = IsNull(order.field)
+    rest = has_none if search.where is None else All((search.where, has_none))
+    yield _by_number(rest, start, cursor, is_descending=True)
+
+
+def _by_number(
+    condition: Condition | None,
+    start: _Start | None,
+    cursor: Cursor | None,
+    *,
+    is_descending: bool,
+) -> Sql:
+    source, number = Sql("runs NOT INDEXED"), "runs.number"
+    if start is not None:
+        source, number = _joined_source(start), "start.number"
+    tests = [] if condition is None else [where(condition)]
+    if cursor is not None:
+        tests.append(
+            sql(f"{number} {'<' if is_descending else '>'} {{}}", parameter(cursor.number))
+        )
+    return sql(
+        f"SELECT {{}}, {number}, NULL FROM {{}} WHERE {{}}"
+        f" ORDER BY {number} {'DESC' if is_descending else ''}",
+        _COLUMNS,
+        source,
+        joined(" AND ", tests) if tests else Sql("true"),
+    )
+
+
+def _by_value(
+    condition: Condition | None,
+    order: Order,
+    start: _Start | None,
+    keys: _Keys,
+    cursor: Cursor | None,
+) -> Sql:
+    name = order.field.name
+    if name == "closed":
+        valued = Sql("SELECT closed_us AS value, number FROM runs WHERE closed_us > 0")
+    else:
+        (kind,) = keys[name]
+        pattern = "SELECT value, number FROM attributes WHERE key = {} AND kind = {}"
+        valued = sql(pattern, parameter(name), parameter(int(kind)))
+    source = sql("({}) AS sorted", valued)
+    if start is not None and start.is_rare:
+        pattern = "({}) AS start CROSS JOIN {} ON sorted.number = start.number"
+        source = sql(pattern, start.numbers, source)
+    tests = [] if condition is None else [where(condition)]
+    if cursor is not None:
+        how = "<" if order.descending else ">"
+        place = parameter(cursor.value), parameter(cursor.number)
+        tests.append(sql(f"(sorted.value, sorted.number) {how} ({{}}, {{}})", *place))
+    direction = "DESC" if order.descending else ""
+    return sql(
+        "SELECT {}, sorted.number, sorted.value FROM {} CROSS JOIN runs"
+        " ON runs.number = sorted.number WHERE {}"
+        f" ORDER BY sorted.value {direction}, sorted.number {direction}",
+        _COLUMNS,
+        source,
+        joined(" AND ", tests) if tests else Sql("true"),
+    )

@@ -1,0 +1,302 @@
+"""From a query to SQL. Values are parameters, always; so the text has only words of this module.
+
+`Sql` is a piece of text with the parameters of its question marks, in order: pieces are put
+together by `sql`, and nothing else puts values and text side by side.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, NamedTuple, cast
+
+from fusee.engine.list_types import NO_CODE
+from fusee.record.attributes import AttributeKind
+from fusee.record.kinds import Status
+from fusee.search.expressions import (
+    All,
+    Among,
+    AnyOf,
+    Between,
+    Compare,
+    Contains,
+    Field,
+    Instant,
+    IsNull,
+    Not,
+    StartsWith,
+)
+from fusee.search.resolve import FIELDS, HELD, kind_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from fusee.search.expressions import Condition, Test, Value
+
+
+class Sql(NamedTuple):
+    """A piece of SQL and its parameters."""
+
+    text: str
+    values: tuple[object, ...] = ()
+
+
+def sql(pattern: str, *pieces: Sql) -> Sql:
+    """Return a pattern whose `{}` are filled with pieces."""
+    text = pattern.format(*(piece.text for piece in pieces))
+    return Sql(text, tuple(value for piece in pieces for value in piece.values))
+
+
+def joined(separator: str, pieces: Iterable[Sql]) -> Sql:
+    """Return pieces with a text between them."""
+    pieces = list(pieces)
+    return sql(separator.join(["{}"] * len(pieces)), *pieces)
+
+
+def parameter(value: object) -> Sql:
+    """Return a value as SQLite compares it."""
+    return Sql("?", (value.at_us if isinstance(value, Instant) else value,))
+
+
+STATUSES = {
+    "running" if status is Status.RUNNING else status.name.lower(): int(status) for status in Status
+}
+"""Words of the language, and what the store holds."""
+
+HELD_RUNS = """
+SELECT runs.number, json_extract(value, '$[2]') FROM json_each(?) CROSS JOIN runs
+ON runs.id = json_extract(value, '$[0]') AND ordinal = json_extract(value, '$[1]') AND +status = 0
+"""
+"""The table `held` (number, reason). Only an engine knows these runs, so they come along as JSON:
+[[id, ordinal, reason], ...]"""
+CODE = "SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]') FROM json_each(?)"
+"""The table `code` (workflow, version), of JSON too. Where nobody knows what is registered that is
+null, which makes one row of NULLs: then it is false of no run that it is among them."""
+_LACKS_CODE = (
+    "(runs.status = 0 AND ((runs.workflow, runs.version) IN code) IS false"
+    " AND runs.number NOT IN (SELECT number FROM held))"
+)
+"""A run is held that the engine does not know of: it is parked, and nobody has asked for it."""
+_NO_CODE = f"'{NO_CODE}'"
+_WITHOUT_CODE = f"SELECT number FROM runs WHERE {_LACKS_CODE}"
+WHY_HELD = (
+    f"iif({_LACKS_CODE}, {_NO_CODE}, (SELECT reason FROM held WHERE held.number = runs.number))"
+)
+
+_IS_HELD = Not(IsNull(Field(HELD)))
+_IS_OPEN = IsNull(Field("closed"))
+_BEGAN = """(SELECT started_us >= at_us FROM runs WHERE number >= (low + high) / 2
+        ORDER BY number LIMIT 1)"""
+_FIRST_SINCE = f"""(
+    WITH RECURSIVE half (low, high, at_us) AS (
+        SELECT 1, (SELECT max(number) + 1 FROM runs), {{}}
+        UNION ALL
+        SELECT
+            iif({_BEGAN}, low, (low + high) / 2 + 1),
+            iif({_BEGAN}, (low + high) / 2, high),
+            at_us
+        FROM half WHERE low < high
+    ) SELECT low FROM half WHERE low = high
+)"""
+"""The first run that began at a moment or later. Numbers and moments rise together (FR-1), so
+halving finds it, and runs need no index by their start."""
+
+_COLUMNS = {
+    "id": "runs.id",
+    "run": "runs.ordinal",
+    "workflow": "runs.workflow",
+    "version": "runs.version",
+    "status": "runs.status",
+}
+_INDEXED = ("id", "workflow", "status")
+
+
+def where(condition: Condition) -> Sql:
+    """Return what is true of a row of `runs` that is wanted; never NULL."""
+    match condition:
+        case Not(inner):
+            return sql("NOT {}", where(inner))
+        case All(conditions):
+            return sql("({})", _chain(" AND ", conditions, where))
+        case AnyOf(conditions):
+            return sql("({})", _chain(" OR ", conditions, _alternative))
+        case _:
+            return _row_test(condition)
+
+
+def _alternative(condition: Condition) -> Sql:
+    """Return one side of an OR. An AND needs no parentheses there, which take room as well."""
+    if isinstance(condition, All):
+        return _chain(" AND ", condition.conditions, where)
+    return where(condition)
+
+
+def _chain(word: str, conditions: Iterable[Condition], said: Callable[[Condition], Sql]) -> Sql:
+    """Put the largest first: SQLite's parser has 100 places, and keeps there what came before."""
+    return joined(word, map(said, sorted(conditions, key=_size, reverse=True)))
+
+
+def _size(condition: Condition) -> int:
+    if isinstance(condition, Not):
+        return _size(condition.condition)
+    return sum(map(_size, condition.conditions)) if isinstance(condition, All | AnyOf) else 1
+
+
+def numbers(condition: Condition) -> tuple[Sql, bool] | None:
+    """Return a SELECT of all runs that may pass, by an index, None where there is no index.
+
+    Some may not, and some may come twice. The second value says whether they come once, and in the
+    order of their numbers.
+    """
+    match condition:
+        case All(conditions):
+            return next(filter(None, map(numbers, conditions)), None)
+        case AnyOf(conditions):
+            found = [each for each in map(numbers, conditions) if each is not None]
+            if len(found) < len(conditions):
+                return None
+            return joined(" UNION ALL ", (each for each, _ in found)), False
+        case IsNull() if condition == _IS_OPEN:
+            return Sql(f"SELECT number FROM runs WHERE status = {STATUSES['running']}"), True
+        case Not() | IsNull():
+            held = Sql(f"SELECT number FROM held UNION ALL {_WITHOUT_CODE}")
+            return (held, False) if condition == _IS_HELD else None
+        case _:
+            return _numbers(condition)
+
+
+def begins_at_number(condition: Condition | None) -> bool:
+    """Return whether only runs from one number on, or up to one, can pass."""
+    if isinstance(condition, All):
+        return any(map(begins_at_number, condition.conditions))
+    return isinstance(condition, Compare | Between | Among) and condition.field.name == "started"
+
+
+def _numbers(condition: Test) -> tuple[Sql, bool] | None:
+    if isinstance(condition, Compare) and condition.how == "!=":
+        return None
+    name = condition.field.name
+    is_equal = isinstance(condition, Contains) or (
+        isinstance(condition, Compare) and condition.how == "="
+    )
+    if name == HELD:
+        pattern = f"SELECT number FROM held WHERE {{}} UNION ALL {_WITHOUT_CODE} AND {{}}"
+        return sql(pattern, _compared("reason", condition), _compared(_NO_CODE, condition)), False
+    if name == "closed":
+        test = _compared("closed_us", condition)
+        return sql("SELECT number FROM runs WHERE closed_us > 0 AND {}", test), False
+    if name in _INDEXED:
+        test = _compared(_COLUMNS[name], _stored(condition))
+        return sql("SELECT number FROM runs WHERE {}", test), is_equal
+    if name in FIELDS:
+        return None
+    return sql("SELECT number FROM attributes WHERE {}", _attribute(condition)), is_equal
+
+
+# ---------------------------------------------------------------- one test
+
+
+def _row_test(test: Test) -> Sql:
+    name = test.field.name
+    has_none = isinstance(test, IsNull)
+    if name == HELD:
+        if has_none:
+            return Sql(f"(runs.number NOT IN (SELECT number FROM held) AND NOT {_LACKS_CODE})")
+        known = sql("runs.number IN (SELECT number FROM held WHERE {})", _compared("reason", test))
+        return sql(f"({{}} OR {{}} AND {_LACKS_CODE})", known, _compared(_NO_CODE, test))
+    if name == "closed":
+        if has_none:
+            return Sql("runs.closed_us = 0")
+        return sql("(runs.closed_us > 0 AND {})", _compared("runs.closed_us", test))
+    if name in FIELDS:
+        if has_none:
+            return Sql("false")
+        return _began(test) if name == "started" else _compared(_COLUMNS[name], _stored(test))
+    of_run = "(SELECT 1 FROM attributes WHERE attributes.number = runs.number AND {})"
+    if has_none:
+        return sql(f"NOT EXISTS {of_run}", sql("key = {}", parameter(name)))
+    return sql(f"EXISTS {of_run}", _attribute(test))
+
+
+def _attribute(test: Test) -> Sql:
+    match test:
+        case Contains():
+            kind = AttributeKind.LIST
+        case StartsWith():
+            kind = AttributeKind.TEXT
+        case Compare(_, _, value) | Between(_, value, _):
+            kind = kind_of(value)
+        case Among(_, values):
+            kind = kind_of(values[0])
+        case IsNull():
+            raise AssertionError("a missing attribute has no row")
+    key = parameter(test.field.name)
+    return sql("key = {} AND kind = {} AND {}", key, parameter(int(kind)), _compared("value", test))
+
+
+def _stored(test: Test) -> Test:
+    """Return a test of a status with its numbers in place of words."""
+    if test.field.name != "status":
+        return test
+    match test:
+        case Compare(field, how, value):
+            return Compare(field, how, STATUSES[str(value)])
+        case Among(field, values):
+            return Among(field, tuple(STATUSES[str(value)] for value in values))
+        case _:
+            raise AssertionError(f"a status has no order: {test}")
+
+
+def _compared(column: str, test: Test) -> Sql:
+    match test:
+        case Compare(_, how, value):
+            return sql(f"{column} {how} {{}}", parameter(value))
+        case Among(_, values):
+            return sql(f"{column} IN ({{}})", joined(", ", map(parameter, values)))
+        case Between(_, low, high):
+            return sql(f"{column} BETWEEN {{}} AND {{}}", parameter(low), parameter(high))
+        case Contains(_, item):
+            return sql(f"{column} = {{}}", parameter(item))
+        case StartsWith(_, prefix):
+            return _starts(column, prefix)
+        case IsNull():
+            raise AssertionError("what compares has a value")
+
+
+def _starts(column: str, prefix: str) -> Sql:
+    """Compare with the first text behind all that begin so, for an index knows no prefixes."""
+    from_it = sql(f"{column} >= {{}}", parameter(prefix))
+    stem = prefix.rstrip(chr(0x10FFFF))
+    if not stem:
+        return from_it
+    last = ord(stem[-1]) + 1
+    behind = stem[:-1] + chr(0xE000 if last == 0xD800 else last)  # Surrogates are no characters.
+    return sql(f"({{}} AND {column} < {{}})", from_it, parameter(behind))
+
+
+def _began(test: Test) -> Sql:
+    """Compare the start of a run, in terms of its number."""
+
+    def number(how: Literal["<", ">="], value: Value, later_us: int = 0) -> Sql:
+        assert isinstance(value, Instant)
+        return sql(f"runs.number {how} {_FIRST_SINCE}", parameter(value.at_us + later_us))
+
+    def within(low: Value, high: Value) -> Sql:
+        return sql("({} AND {})", number(">=", low), number("<", high, 1))
+
+    match test:
+        case Compare(_, "<" | ">=" as how, value):
+            return number(how, value)
+        case Compare(_, ">", value):
+            return number(">=", value, 1)
+        case Compare(_, "<=", value):
+            return number("<", value, 1)
+        case Compare(_, how, value):
+            return within(value, value) if how == "=" else sql("NOT {}", within(value, value))
+        case Between(_, low, high):
+            return within(low, high)
+        case Among(_, values):
+            # SQLite takes no more than 1,000 conditions in a row.
+            moments = sorted(values, key=lambda value: cast("Instant", value).at_us)
+            among = _compared("runs.started_us", test)
+            return sql("({} AND {})", within(moments[0], moments[-1]), among)
+        case _:
+            raise AssertionError(f"no test of a moment: {test}")

@@ -1,0 +1,36 @@
+"""Lists tell what is durable, and leave out nothing that was durable before the question."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.describe import RunStatus
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+    from fusee.engine.describe import RunRow
+    from fusee.testing.checkers.facts import Facts
+    from fusee.testing.checkers.history import Past
+
+
+def mislisted(
+    facts: Facts, past: Past, workflow_id: str, rows: Collection[RunRow]
+) -> Iterator[str]:
+    """Yield a sentence for whatever is wrong with a list of all runs of one ID."""
+    for row in rows:
+        run = f"{row.id}/{row.ordinal}"
+        said = facts.attributes.get(run)
+        if said is None:
+            yield f"{run} is listed, and its start is not durable"
+            continue
+        is_newest = row.ordinal == past.newest
+        # A run that began later may be told of as of any moment since.
+        since = past.changes if is_newest else len(said) if row.ordinal < past.newest else 1
+        if row.attributes not in said[since - 1 :]:
+            yield f"{run} is listed with {row.attributes}; since the question it had {said}"
+        is_over = row.ordinal < past.newest or (is_newest and past.closed)
+        if is_over and row.status is RunStatus.RUNNING:
+            yield f"{run} is listed as running, and had ended before the question"
+    if past.newest and past.newest not in {row.ordinal for row in rows}:
+        yield f"{workflow_id}/{past.newest} was there before the question, and is not listed"

@@ -1,0 +1,82 @@
+"""The engine in memory equals the engine rebuilt from the durable log.
+
+Asked while nothing is uncommitted: then every record that memory rests on is on the disk, in
+the same order, and a process that opened the disk now would know of the same runs.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.limits import SHARD_COUNT
+from fusee.engine.projection.recovery import Recovery
+from fusee.engine.run_state import Finished, Run, records_of
+from fusee.testing.checkers.comparison import Compared
+
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterable, Iterator
+
+    from fusee.engine.run_table import RunTable
+    from fusee.log.batch import Batch
+
+
+def table_of(batches: Iterable[Batch]) -> RunTable:
+    """Return what a log makes of its batches, from the first on, without a run store."""
+    recovery = Recovery(SHARD_COUNT)
+    for batch in batches:
+        recovery.apply(batch)
+    return recovery.finish()
+
+
+def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
+    """Compare runs and requests. To ask for a request brings a parked run back to memory.
+
+    Runs that are `over` may be gone: only a run store deletes what is past its retention.
+    """
+    compared = compare_runs(table, other, over)
+    for run in other.all():
+        if _key(run) in over:
+            continue
+        request_id = run.facts().request_id
+        found = table.of_request(run.workflow_id, request_id)
+        if found is None or found.facts().request_id != request_id:
+            compared.wrong.append(f"the request of run {_key(run)} is not remembered")
+    return compared
+
+
+def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
+    """Compare each run of a table with what a log has made of it. Changes nothing."""
+    rebuilt = {_key(run): run for run in other.all()}
+    live = {_key(run): run for run in table.all()}
+    compared = Compared(len(live.keys() & rebuilt.keys()))
+    for key in sorted(set(live) | set(rebuilt)):
+        if key in live or key not in over:
+            compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
+    if table.open_count != other.open_count:
+        compared.wrong.append(f"{table.open_count} runs are open, not {other.open_count}")
+    return compared
+
+
+def _difference(
+    key: str, one: Run | Finished | None, other: Run | Finished | None
+) -> Iterator[str]:
+    if one is None:
+        yield f"run {key} is in the log and not in memory"
+    elif other is None:
+        yield f"run {key} is in memory and not in the log"
+    elif _encoded(one) != _encoded(other) and records_of(one) != records_of(other):
+        yield f"run {key} has other records in memory than in the log"
+    elif _status(one) != _status(other):
+        yield f"run {key} is {_status(one)} in memory and {_status(other)} in the log"
+
+
+def _encoded(run: Run | Finished) -> object:
+    return run.journal if isinstance(run, Finished) else run.groups
+
+
+def _key(run: Run | Finished) -> str:
+    return f"{run.workflow_id}/{run.ordinal}"
+
+
+def _status(run: Run | Finished) -> object:
+    return run.closed_status

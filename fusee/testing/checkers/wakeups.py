@@ -1,0 +1,86 @@
+"""Every open run has something that can wake it: no wake-up is ever lost.
+
+Asked while the process is idle. Then everything that could go on by itself has done so, and
+each run waits for a function that runs, for a timer that is armed, for a signal it is listed
+for, or for a person (held). A run that waits for nothing waits for ever.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.run_index import Due
+from fusee.engine.run_state import Run
+from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.record.kinds import OpKind
+from fusee.testing.checkers.parked_runs import stored_dues
+
+STORED_MAX = 20
+"""How many of the runs that only the store has are looked at."""
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.engine.core import Core
+    from fusee.engine.program import PendingOp
+
+
+def forgotten(core: Core) -> Iterator[str]:
+    """Yield a sentence for each run, or operation of one, that nothing can wake."""
+    if core.draining:
+        return
+    in_memory = core.table.open_runs()
+    for run in in_memory:
+        if run.held is not None:
+            continue
+        program = run.program
+        if program is None and run.is_parked:
+            due_us = run.parked().due_us
+            if due_us:
+                yield from _overslept(core, Due(due_us, run.shard, run.workflow_id, run.ordinal))
+            continue
+        if program is None:
+            yield f"run {run.key} is open, not held and not in memory, and nobody will load it"
+            continue
+        if run.inbox:
+            yield f"run {run.key} has outcomes that nobody hands over"
+        for op in program.pending.values():
+            if not _can_wake(run, op):
+                yield f"{run.key}/{op.position} ({op.kind.name.lower()} {op.name!r}) is forgotten"
+
+    if core.table.open_count == len(in_memory):
+        return  # None is only stored.
+    # Of these the store may be behind; also of an older run, whose ID has lost its newest one.
+    known = {(run.workflow_id, int(run.ordinal)) for run in core.table.in_memory()}
+    for due in stored_dues(core.table.index)[:STORED_MAX]:
+        key = due.workflow_id, due.ordinal
+        if key not in known and not core.table.is_gone(*key):
+            yield from _overslept(core, due)
+
+
+def _overslept(core: Core, due: Due) -> Iterator[str]:
+    """Yield a sentence if nobody wakes a parked run when it is due."""
+    armed = core.timers.live
+    if TimerKey(*due, PARKED_POSITION) in armed:
+        return
+    if not any(key.position == LOOK_POSITION and key.due_us <= due.due_us for key in armed):
+        yield f"run {due.workflow_id}/{due.ordinal} is parked until {due.due_us}, and oversleeps"
+
+
+def _can_wake(run: Run, op: PendingOp) -> bool:
+    if op.kind is OpKind.STEP:
+        return op.position in run.in_flight or op.position in run.timers
+    if op.kind is OpKind.WAIT:
+        assert run.signals is not None
+        assert run.program is not None
+        if run.program.continued_at is not None:
+            # It gets no signal (CN-6): its run needs something else, or is held (CN-7).
+            if not op.due_us:
+                others = run.program.pending.values()
+                return any(other.kind is not OpKind.WAIT or other.due_us for other in others)
+        elif run.signals.unread.get(op.name):
+            return False  # It is there, and nobody hands it over.
+        if op not in run.signals.waiting.get(op.name, ()):
+            return False  # A signal would not find it, though its timeout might.
+        return not op.due_us or op.position in run.timers
+    return bool(op.due_us) and op.position in run.timers

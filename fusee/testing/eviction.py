@@ -1,0 +1,49 @@
+"""What `sim.evict()` does: every open run is replayed, also one that has left memory by itself.
+
+An engine replays a parked run only when it has to (RS-8), which may be after the test has ended.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.engine.residency.takeover import is_coming
+from fusee.engine.run_state import Run
+
+if TYPE_CHECKING:
+    from fusee.testing.world.process import Process
+    from fusee.testing.world.world import World
+
+LOOK_S: Final = 0.001
+
+
+async def replay_all(world: World) -> None:
+    """Replay every open run; in the next process, if this one ends before the parked are back."""
+    while True:
+        process = await world.serving()
+        if _works(process):
+            process.evict()
+            parked = _recall_parked(process)
+            while _works(process):
+                if not any(map(is_coming, parked)):
+                    return
+                await world.sleep(LOOK_S)
+        await world.sleep(LOOK_S)
+
+
+def _works(process: Process) -> bool:
+    return process.is_open and process.engine.stopped is None
+
+
+def _recall_parked(process: Process) -> list[Run]:
+    """Bring parked runs back as a query would."""
+    life = process.engine.life
+    table = life.core.table
+    copies = [run for run in table.all() if isinstance(run, Run) and run.is_open and run.is_parked]
+    found = [table.find(copy.workflow_id, copy.ordinal) for copy in copies]
+    runs = [run for run in found if isinstance(run, Run)]
+    for run in runs:
+        life.core.queue(run)
+    if runs:
+        life.pump.wake()
+    return runs

@@ -1,0 +1,1 @@
+"""Replay recorded journals against the current workflow code."""

@@ -1,0 +1,1 @@
+"""The simulated machine: virtual time, event loop, disk and process."""

@@ -1,0 +1,210 @@
+"""The disk under a simulated run store: what SQLite promises of a database, and no more.
+
+A crash leaves the database as some commit left it: the last savepoint, or any commit after it,
+whole. Which one is the choice of whoever lets it crash. That SQLite keeps this promise on a real
+disk is seen by `tests/store/test_kills.py`, and on one that fails by `sim/files`.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.checksum import hash128
+from fusee.store.location import Connection
+from fusee.testing.world.device import PowerLost
+from fusee.testing.world.disk import FREE_BYTES
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+    from fusee.store.checkpoint.chunks import Chunks
+
+IMAGES_MAX = 16
+Image = Connection
+"""A database in memory that holds what one commit left, and is never changed.
+
+Images are not bytes, because an SQLite before 3.36 may lack `Connection.serialize`.
+"""
+ChooseImage = Callable[[Sequence[Image]], Image]
+
+
+class StoreDisk:
+    """Implements `fusee.store.location.Place` for one process after the other."""
+
+    name = "runs.db"
+
+    def __init__(self, before: Callable[[str], None] | None = None) -> None:
+        """`before` is told each statement and may raise: a full disk, the end of the process."""
+        self._before = before
+        self._images: list[Image] = []
+        """The last savepoint, and what commits since then have left."""
+        self._connection: _Watched | None = None
+        self.is_condemned = False
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is no database."""
+        return not self._images
+
+    def connect(self) -> sqlite3.Connection:
+        """Return the only connection, until that is closed."""
+        if self._connection is None or self._connection.is_closed:
+            self._connection = _Watched(self._before, self._note)
+            if self._images:
+                self._images[-1].backup(self._connection)
+        return self._connection
+
+    def peek(self) -> Iterator[sqlite3.Connection]:
+        """There is no WAL."""
+        yield from ()
+
+    def set_aside(self) -> None:
+        """Begin anew."""
+        self._forget()
+        self._images.clear()
+        self.is_condemned = False
+
+    def condemn(self) -> None:
+        """Remember that the database is damaged."""
+        self.is_condemned = True
+
+    def renew_wal(self) -> None:
+        """There is no WAL."""
+
+    def set_back(self, earlier: StoreDisk) -> None:
+        """Hold what the last commit has left on another disk."""
+        self._forget()
+        self._images, self.is_condemned = earlier._images[-1:], earlier.is_condemned
+
+    def crash(self, choose: ChooseImage) -> None:
+        """End a life. Of the savepoint and the commits behind it, oldest first, one is left."""
+        self._forget()
+        if self._images:
+            self._images = [choose(self._images)]
+
+    def close(self) -> None:
+        """End a life in order."""
+        self.crash(lambda images: images[-1])
+
+    def _forget(self) -> None:
+        if self._connection is not None:
+            self._connection.is_forgotten = True
+        self._connection = None
+
+    def _note(self, image: Image, is_savepoint: bool) -> None:
+        if is_savepoint:
+            self._images.clear()
+        elif len(self._images) == IMAGES_MAX:
+            del self._images[1]
+        self._images.append(image)
+
+
+class _Watched(Connection):
+    """A database in memory that tells what it holds after each commit."""
+
+    def __init__(
+        self, before: Callable[[str], None] | None, note: Callable[[Image, bool], None]
+    ) -> None:
+        super().__init__(":memory:", isolation_level=None)
+        self._before = before
+        self._note = note
+        self.is_forgotten = False
+        """Its process is dead: what that does while it falls apart reaches no disk."""
+        self.is_closed = False
+        self._is_flushed = False
+        self._changes = 0
+
+    def close(self) -> None:
+        """Let go of the database."""
+        self.is_closed = True
+        super().close()
+
+    def execute(self, sql: str, *parameters: Any) -> sqlite3.Cursor:
+        """Do what a connection does."""
+        if self._before is not None:
+            self._before(sql)
+        if self.is_forgotten and sql == "BEGIN IMMEDIATE":
+            raise PowerLost
+        cursor = super().execute(sql, *parameters)
+        if sql.startswith("PRAGMA synchronous"):
+            self._is_flushed = sql.endswith("FULL")
+        elif not self.in_transaction and self.total_changes != self._changes:
+            self._changes = self.total_changes
+            if sql != "ROLLBACK" and not self.is_forgotten:
+                self._note(_copy(self), self._is_flushed)
+        return cursor
+
+
+def _copy(database: sqlite3.Connection) -> Connection:
+    copy = Connection(":memory:", isolation_level=None, check_same_thread=False)
+    database.backup(copy)
+    return copy
+
+
+class StoreDisks:
+    """Implements `fusee.store.stores.Stores` for one machine."""
+
+    def __init__(self) -> None:
+        self.given: Chunks = ChunkMemory()
+        self.taken: Chunks = ChunkMemory()
+        self.room_bytes = FREE_BYTES
+        self._disks: dict[int, StoreDisk] = {}
+
+    def place(self, store_op: int) -> StoreDisk:
+        """Return one of the databases."""
+        return self._disks.setdefault(store_op, StoreDisk())
+
+    def free_bytes(self) -> int:
+        """Return how much room there is for checkpoints."""
+        return self.room_bytes
+
+    def snapshot(self, store_op: int) -> sqlite3.Connection:
+        """Return a copy."""
+        return _copy(self._disks[store_op].connect())
+
+    def remove(self, store_op: int) -> None:
+        """Remove one of them."""
+        self._disks.pop(store_op, None)
+
+    def keep(self, store_op: int) -> None:
+        """Remove all but one."""
+        self._disks = {op: disk for op, disk in self._disks.items() if op == store_op}
+
+    def set_back(self, earlier: StoreDisks) -> None:
+        """Hold the databases of another machine, as when a snapshot of the volume is restored."""
+        self._disks = {}
+        for store_op, disk in earlier._disks.items():
+            self.place(store_op).set_back(disk)
+
+    def crash(self, choose: ChooseImage) -> None:
+        """End a life; see `StoreDisk.crash`."""
+        for disk in self._disks.values():
+            disk.crash(choose)
+
+    def close(self) -> None:
+        """End a life in order."""
+        for disk in self._disks.values():
+            disk.close()
+
+
+class ChunkMemory:
+    """Implements `fusee.store.checkpoint.chunks.Chunks`. What was not flushed may all be there."""
+
+    def __init__(self) -> None:
+        self._chunks: dict[bytes, bytes] = {}
+
+    def put(self, data: bytes) -> bytes:
+        """Keep a chunk."""
+        known = hash128(data)
+        self._chunks[known] = data
+        return known
+
+    def get(self, known: bytes) -> bytes | None:
+        """Return a chunk."""
+        return self._chunks.get(known)
+
+    def keep(self, chunks: Collection[bytes]) -> None:
+        """Remove all but these."""
+        self._chunks = {known: data for known, data in self._chunks.items() if known in chunks}

@@ -1,0 +1,1 @@
+"""State transfer: bring a replica that is behind every log up to date with a checkpoint."""

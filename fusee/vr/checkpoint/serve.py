@@ -1,0 +1,67 @@
+"""Serve a checkpoint to a replica that requests a part of the log that is gone (N-9).
+
+Any replica that holds the checkpoint answers, even a replaced member (M-6). A replica that has
+moved on to another checkpoint offers that one instead. A replica without one does not reply (H-3).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.vr.checkpoint.store_duties import ReadChunk, ReadManifest
+from fusee.vr.messages import Chunk, Manifest, Offer
+from fusee.vr.promises import may_speak
+
+if TYPE_CHECKING:
+    from fusee.vr.checkpoint.store_duties import ChunkRead, ManifestRead
+    from fusee.vr.messages import GetChunk, GetManifest
+    from fusee.vr.ready import ReadLog, Ready
+    from fusee.vr.state import ReplicaState
+
+
+def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
+    """Offer a checkpoint if it covers the requested batches that the disk could not return.
+
+    Such batches never come back: they were trimmed, or are damaged and will not be repaired (H-5).
+    """
+    ops = [batch.op for batch in asked.wanted] if asked.after is None else [asked.after.op + 1]
+    if min(ops) <= state.checkpoints.own.op:
+        offer(state, asked.to, ready)
+
+
+def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
+    """Offer the checkpoint in the superblock to `slot`, unless the local store is distrusted."""
+    checkpoint = state.checkpoints.own
+    if checkpoint.op and may_speak(state) and not state.checkpoints.is_distrusted:
+        message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
+        ready.messages.append((slot, message))
+
+
+def on_get_manifest(slot: int, message: GetManifest, ready: Ready) -> None:
+    """Ask the store for the chunk list of the requested checkpoint."""
+    ready.store.append(ReadManifest(slot, message.checkpoint))
+
+
+def on_get_chunk(slot: int, message: GetChunk, ready: Ready) -> None:
+    """Ask the store for the requested chunk."""
+    ready.store.append(ReadChunk(slot, message.checkpoint, message.hash))
+
+
+def on_manifest_read(state: ReplicaState, read: ManifestRead, ready: Ready) -> None:
+    """Send the chunk list, or offer the current checkpoint if the requested one is gone."""
+    if read.chunks is None:
+        offer(state, read.to, ready)
+        return
+    message = Manifest(
+        epoch=state.epoch, view=state.saved_view, checkpoint=read.checkpoint, chunks=read.chunks
+    )
+    ready.messages.append((read.to, message))
+
+
+def on_chunk_read(state: ReplicaState, read: ChunkRead, ready: Ready) -> None:
+    """Send the chunk, or offer the current checkpoint if the chunk is gone."""
+    if read.data is None:
+        offer(state, read.to, ready)
+    else:
+        message = Chunk(epoch=state.epoch, view=state.saved_view, data=read.data)
+        ready.messages.append((read.to, message))

@@ -1,0 +1,429 @@
+"""The requests that operator commands send to a replica, and the replies.
+
+They are tagged msgpack structs, sent in frames after an `AdminHello`. Fields are only ever
+appended, each with a default, so that a command of one release can talk to a replica of another. A
+request that changes something names the group and the view or epoch that it applies to, so a
+delayed request or a second operator cannot change anything by mistake.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from fusee.base.checksum import HASH_SIZE
+from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.limits import (
+    HANDOVER_GRACE_S,
+    MEMBERS_MAX,
+    SHARD_COUNT,
+)
+from fusee.log.superblock import BatchId, Member
+from fusee.wire.body import Body, body_decoder
+from fusee.wire.frame import BadFrame, FrameFault
+from fusee.wire.hello import Identity, Number, Slot, Text
+from fusee.wire.member_table import is_table
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+GRACE_MS_MAX = 3_600_000
+"""The longest grace period of a handover. It is limited because all runs wait meanwhile."""
+Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]
+Patience = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
+
+
+class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Base class of all operator requests and replies."""
+
+
+class Status(StrEnum):
+    """The state of a replica. The values are on the wire: never rename one."""
+
+    BLANK = "blank"
+    """It belongs to no group yet."""
+    LEARNER = "learner"
+    RECOVERING = "recovering"
+    """Its log is being read."""
+    NORMAL = "normal"
+    VIEW_CHANGE = "view_change"
+    SYNCING = "syncing"
+    """It is far behind and is copying the log from its peers."""
+    BARRED = "barred"
+    STOPPED = "stopped"
+
+
+# ---------------------------------------------------------------- requests
+
+
+class AskStanding(Message, frozen=True, tag="standing"):
+    """Request the replica's status. The reply is `Standing`."""
+
+
+class AskHistory(Message, frozen=True, tag="history"):
+    """Request the views that have begun on the replica. The reply is `History`."""
+
+
+class Reserve(Message, frozen=True, tag="reserve"):
+    """Reserve an uninitialised replica for a slot of a group."""
+
+    group_id: Identity
+    slot: Slot
+
+
+class Found(Message, frozen=True, tag="found"):
+    """Create the group with this first member table, after all its replicas are reserved."""
+
+    group_id: Identity
+    members: tuple[Member, ...]
+    head: BatchId = BatchId()
+    """The head of the log that the group begins with, as reported by slot 0."""
+    shard_count: Number = SHARD_COUNT
+    format_level: Level = INITIAL_LEVEL
+
+
+class Learn(Message, frozen=True, tag="learn"):
+    """Make a reserved replica a learner, which copies the log to become the member `own`."""
+
+    group_id: Identity
+    epoch: Number
+    members: tuple[Member, ...]
+    """The members of the current epoch."""
+    own: Member
+    shard_count: Number = SHARD_COUNT
+    format_level: Level = INITIAL_LEVEL
+
+
+class Replace(Message, frozen=True, tag="replace"):
+    """Ask the primary to give a learner its slot. It replies once the change is committed."""
+
+    group_id: Identity
+    epoch: Number
+    member: Member
+    within_ms: Patience = 60_000
+    """How long the operator waits.
+
+    If the change is not proposed by then, it is cancelled (M-12).
+    """
+
+
+class Grow(Message, frozen=True, tag="grow"):
+    """Ask the primary to add learners in new slots, all at once. Otherwise like `Replace`."""
+
+    group_id: Identity
+    epoch: Number
+    members: tuple[Member, ...]
+    within_ms: Patience = 60_000
+
+
+class RaiseLevel(Message, frozen=True, tag="raise_level"):
+    """Ask the primary to raise the group's format level (K-4). Otherwise like `Replace`."""
+
+    group_id: Identity
+    epoch: Number
+    format_level: Level
+    within_ms: Patience = 60_000
+
+
+class Release(Message, frozen=True, tag="release"):
+    """Cancel a reservation, because the group will not be created."""
+
+    group_id: Identity
+
+
+class HandOver(Message, frozen=True, tag="hand_over"):
+    """Ask the primary of `view` to hand over to slot `to`.
+
+    `by` names the operator in the history.
+    """
+
+    group_id: Identity
+    view: Number
+    to: Slot
+    grace_ms: Annotated[int, msgspec.Meta(ge=0, le=GRACE_MS_MAX)] = int(HANDOVER_GRACE_S * 1000)
+    """How long running step functions may take to finish. No new work starts meanwhile."""
+    by: Text = ""
+
+
+class LeaveView(Message, frozen=True, tag="leave_view"):
+    """Ask a backup to suspect the primary of `view` now. A quorum of them starts a view change."""
+
+    group_id: Identity
+    view: Number
+    by: Text = ""
+
+
+class GiveUp(Message, frozen=True, tag="give_up"):
+    """Let the log end before a batch that blocks the view change.
+
+    Sent to all reachable replicas.
+    """
+
+    group_id: Identity
+    op: Number
+    hash: Annotated[bytes, msgspec.Meta(max_length=HASH_SIZE)] = b""
+    by: Text = ""
+
+
+class Drain(Message, frozen=True, tag="drain"):
+    """Keep a replica that is about to be stopped from leading, or with False allow it again."""
+
+    group_id: Identity
+    is_drained: bool = True
+
+
+class RunsRequest(Message, frozen=True, tag="runs"):
+    """A request about runs for the replica's engine, encoded as for `owner.sock`."""
+
+    body: bytes
+
+
+Question = (
+    AskStanding
+    | RunsRequest
+    | AskHistory
+    | Reserve
+    | Found
+    | Learn
+    | Replace
+    | Grow
+    | RaiseLevel
+    | Release
+    | HandOver
+    | LeaveView
+    | GiveUp
+    | Drain
+)
+
+# ---------------------------------------------------------------- replies
+
+
+class PeerStanding(Message, frozen=True):
+    """A peer, as the replying replica sees it."""
+
+    slot: Slot
+    is_connected: bool = False
+    heard_ms: Number | None = None
+    """The time since its last message, or None if there was none."""
+    durable_op: Number | None = None
+    """Its durable op in this view. Only the primary knows it."""
+    lag_ops: Number | None = None
+    lag_bytes: Number | None = None
+    lag_ms: Number | None = None
+    """Age of the oldest batch that its disk does not hold; 0 when there is none."""
+    fault: Text = ""
+    """The reason that it reported for being barred from the group."""
+    clock_ms: int | None = None
+    """How far its wall clock is ahead of the group's median. Only the primary knows it."""
+    echo_ms: Number | None = None
+    """Age of the newest heartbeat that it has answered. Only the primary knows."""
+
+
+class Opinion(Message, frozen=True):
+    """The state of an undecided batch on one member."""
+
+    slot: Slot
+    says: Text
+
+
+class Undecided(Message, frozen=True):
+    """A batch that blocks a view change: it may be committed, and no replica can read it."""
+
+    op: Number
+    hash: Annotated[bytes, msgspec.Meta(max_length=HASH_SIZE)] = b""
+    """The hash of the batch, or empty if it is unknown."""
+    opinions: tuple[Opinion, ...] = ()
+    """One entry for each member that has reported its log for the view."""
+    doubt_op: Number = 0
+    """The last op that this replica may have acknowledged, though its log ends before it."""
+
+
+class Standing(Message, frozen=True, tag="standing"):
+    """A snapshot of a replica's status. Times are microseconds since 1970 by its own clock."""
+
+    cluster: Text
+    name: Text
+    address: Text
+    version: Text
+    status: Text
+    """A `Status`, or a value that a later release has added."""
+    at_us: Number = 0
+    incarnation: Identity = b""
+    group_id: Identity = b""
+    """The group that it belongs to or, while it is blank, that it is reserved for."""
+    slot: Slot = 0
+    epoch: Number = 0
+    members: tuple[Member, ...] = ()
+    """Its current member table, or empty while it is blank."""
+    view: Number = 0
+    log_view: Number = 0
+    """The last view whose log it installed, which is the last view it was in status normal in."""
+    view_since_us: Number = 0
+    is_leading: bool = False
+    """Whether it is the primary and every batch that it inherited is committed."""
+    is_abdicated: bool = False
+    is_repairing: bool = False
+    head_op: Number = 0
+    durable_op: Number = 0
+    commit_op: Number = 0
+    peers: tuple[PeerStanding, ...] = ()
+    stopped: Text = ""
+    """Why it has stopped permanently, if it has."""
+    has_log: bool = False
+    """Whether it is blank but has a standalone engine's log, from which a group can start."""
+    is_drained: bool = False
+    """Whether an operator has drained it, so that it avoids leading."""
+    coming: tuple[Member, ...] = ()
+    """On the primary, the learners that will become members once they have caught up."""
+    learners: tuple[PeerStanding, ...] = ()
+    """The progress of those learners, each under the slot that it will get."""
+    named: Annotated[tuple[Text, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
+    """On a blank replica, the addresses of the group as configured in the application."""
+    undecided: Undecided | None = None
+    """The batch that blocks the view that this replica should lead."""
+    clock_ms: int | None = None
+    """How far its wall clock is ahead of the group's median. Only the primary knows it."""
+    is_full: bool = False
+    """Its disk has no room for new work."""
+    repaired: Number = 0
+    """How many damaged batches and superblock copies it has repaired since it started."""
+    repaired_at_us: Number = 0
+    """The time of the last repair."""
+    is_disputed: bool = False
+    """It has seen run stores differ at a mark, and no quorum has agreed since (C-18)."""
+    is_store_stuck: bool = False
+    """Whether its run store is far behind and makes no progress (RS-24)."""
+    refused: dict[Text, Number] = {}
+    """Refused connections, incoming and outgoing, since it started, counted by reason."""
+    silence_ms: Number | None = None
+    """How long it waits for a message before it suspects its primary."""
+    quorum_ms: Number | None = None
+    """How long it keeps acting as primary without a quorum."""
+    backoff_ms: Number = 0
+    """The silence timeout that back-off has set, or 0. `silence_ms` includes it."""
+    readable_level: Level = INITIAL_LEVEL
+    """The newest format level that its release reads."""
+    format_level: Level = INITIAL_LEVEL
+    """The level of its directory: the one that its group has committed, as far as it knows."""
+
+
+class ViewBegun(Message, frozen=True):
+    """A view that began on a replica, why, and how long after it left the previous view."""
+
+    view: Number
+    primary: Slot
+    at_us: Number
+    cause: Text
+    took_ms: Number
+    views_failed: Number = 0
+    """How many views in between never began here."""
+    by: Text = ""
+
+
+class History(Message, frozen=True, tag="history"):
+    """The views that the replica remembers, oldest first."""
+
+    views: tuple[ViewBegun, ...]
+
+
+class Reserved(Message, frozen=True, tag="reserved"):
+    """The replica has durably reserved itself for the slot."""
+
+    incarnation: Identity
+
+
+class Founded(Message, frozen=True, tag="founded"):
+    """The replica has durably recorded its group, and is joining it."""
+
+    head: BatchId = BatchId()
+    """The head of its log. The group begins with the log of slot 0."""
+    shard_count: Number = SHARD_COUNT
+
+
+class Released(Message, frozen=True, tag="released"):
+    """The reservation is cancelled."""
+
+
+class Replaced(Message, frozen=True, tag="replaced"):
+    """The change is committed: the learners are members, or the format level is raised."""
+
+    epoch: Number
+
+
+class CutOff(Message, frozen=True):
+    """A step function that did not finish before its primary handed over. It will run again."""
+
+    run: str
+    """Workflow id and ordinal."""
+    step: str
+
+
+class Begun(Message, frozen=True, tag="begun"):
+    """The replica has started the operation. Its `Standing` will show the result."""
+
+    cut_off: tuple[CutOff, ...] = ()
+    note: Text = ""
+    """Additional information for the operator."""
+
+
+class RunsAnswer(Message, frozen=True, tag="runs"):
+    """The engine's encoded answer to a `RunsRequest`."""
+
+    body: bytes
+
+
+class No(Message, frozen=True, tag="no"):
+    """The request was refused. `reason` is a `NoReason` or a newer value; `text` is for display."""
+
+    reason: Text
+    text: Text
+
+
+class NoReason(StrEnum):
+    """Why a request was refused. The values are on the wire: never rename one."""
+
+    RESERVED = "reserved"
+    """The replica is reserved for another group."""
+    NOT_BLANK = "not_blank"
+    NOT_RESERVED = "not_reserved"
+    OTHER_GROUP = "other_group"
+    OTHER_VIEW = "other_view"
+    """The view has changed. Read the status again."""
+    NOT_LEADING = "not_leading"
+    LEADING = "leading"
+    """The replica is the primary of the view that it was asked to leave."""
+    OTHER_EPOCH = "other_epoch"
+    """The members have changed. Read the status again."""
+    CHANGING = "changing"
+    """Another change of members is in progress."""
+    NOT_NEAR = "not_near"
+    """Not all learners caught up in time. The members are unchanged."""
+    LEVEL_NOT_READ = "level_not_read"
+    """A replica cannot read the format level, or is disconnected so that its level is unknown."""
+    BAD_TABLE = "bad_table"
+    NOT_UNDERSTOOD = "not_understood"
+    NOT_OPEN = "not_open"
+    """No view change is waiting for an operator's decision."""
+    NOT_SERVING = "not_serving"
+    """The replica's engine is not open."""
+    FAILED = "failed"
+
+
+Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun | RunsAnswer | No
+
+
+encode: Callable[[Question | Answer], bytes] = msgspec.msgpack.Encoder().encode
+"""Encode a request or a reply as a frame body."""
+_decode_answer: Callable[[Body], Answer] = body_decoder(Answer)
+decode_question: Callable[[Body], Question] = body_decoder(Question)
+"""Decode a request. Raises `BadFrame` on invalid bytes."""
+
+
+def decode_answer(body: Body) -> Answer:
+    """Decode a reply. Raises `BadFrame` on invalid bytes."""
+    answer = _decode_answer(body)
+    if isinstance(answer, Standing) and answer.members and not is_table(answer.members):
+        raise BadFrame(FrameFault.BAD_BODY, "the member table in the reply is invalid")
+    return answer
