@@ -12,9 +12,9 @@ from time import perf_counter, sleep, thread_time
 
 from bench.rows import UNREST, Limit, Row
 from bench.stats import p50, spread
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.store.database import Database
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
@@ -30,8 +30,8 @@ class Store:
 
     def __init__(self, place: Path, rows: int) -> None:
         place.mkdir()
-        self._database: Database = open_database(FilePlace(place), GROUP_ID, base_op=0)
-        self._database.pause = Surroundings().give_way
+        self._database: Database = open_database(FileLocation(place), GROUP_ID, base_op=0)
+        self._database.pause = Environment().give_way
         self._log = RunLog()
         self._rows = rows
 

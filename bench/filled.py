@@ -22,7 +22,7 @@ from fusee import Context, SearchKey, WorkflowFailed, workflow
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
 from fusee.store.checkpoint.export import Builder, Chunk, read_chunks
-from fusee.store.location import FILE, FilePlace
+from fusee.store.location import FILE, FileLocation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -63,7 +63,7 @@ async def run_some(directory: Path) -> None:
 
 def read(directory: Path) -> tuple[StoreState, dict[str, list[Journaled]]]:
     """Return where the store is, and its runs by workflow."""
-    connection = FilePlace(directory).connect()
+    connection = FileLocation(directory).connect()
     connection.execute("BEGIN")
     chunks = [msgspec.msgpack.decode(data, type=Chunk) for data in read_chunks(connection)]
     connection.close()
@@ -101,7 +101,7 @@ def fill(directory: Path, parked: int, finished: int) -> None:
     assert min(counts.values()) >= CUSTOMERS, "the runs that are copied stay"
     asyncio.run(run_some(directory))
     state, runs = read(directory)
-    builder = Builder(FilePlace(directory, "filled.db"))
+    builder = Builder(FileLocation(directory, "filled.db"))
     state = msgspec.structs.replace(state, last_number=parked + finished)
     builder.add(msgspec.msgpack.encode(Chunk(state)))
     copied = copies(runs, counts, state.last_started_us)

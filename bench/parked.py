@@ -23,7 +23,7 @@ from bench.rows import Limit, Row
 from bench.stats import p50, p99
 from fusee import Context, Engine, Signal, Workflow, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_directory
 from fusee.sdk.registry import Registry
 
@@ -91,7 +91,7 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
 def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
     """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
     assemble = functools.partial(assemble_directory, directory)
-    return Engine(assemble, Registry(workflows), surroundings=Surroundings(park_after_s=0.0))
+    return Engine(assemble, Registry(workflows), surroundings=Environment(park_after_s=0.0))
 
 
 async def start_until(engine: Engine, first: int, last: int) -> None:

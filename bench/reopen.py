@@ -35,7 +35,7 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.runtime.backends.standalone import Assembly, Wake, assemble_on
 from fusee.runtime.service_list import RunStoreService
 from fusee.sdk.registry import Registry
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 
 MIB = 1 << 20
 TAIL_MIB, TAIL_MIB_QUICK = 1024, 64
@@ -140,7 +140,7 @@ async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
     device = CountingDevice(directory, calibration.method, calibration.flush_ns)
 
     def assemble(clock: Clock, wake: Wake) -> Assembly:
-        return assemble_on(device, held, clock, wake, place=FilePlace(directory))
+        return assemble_on(device, held, clock, wake, place=FileLocation(directory))
 
     begun = perf_counter()
     number = 0

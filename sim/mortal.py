@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from fusee.sdk.registry import Registry
     from fusee.testing.world.process import Answer
-    from fusee.testing.world.threads import SimAside
+    from fusee.testing.world.threads import SimBackgroundJob
 
 CALL_AGAIN_S: Final = 0.1
 COMMIT_POINTS: Final = ("applied", "saved")
@@ -177,7 +177,7 @@ class StoreProcess(Process):
             return True
         return super().may_end_by(error)
 
-    def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
+    def _run_aside(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
         if name == "fusee-store" and self.is_store_hanging:
             self.world.marks.hit("store:hanging")
             work = partial(self._run_later, work, name)

@@ -15,8 +15,8 @@ from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
 from fusee.log.batch import DATA
-from fusee.log.lookup import Lookup
-from fusee.log.recovery.replica_scan import MemberScan
+from fusee.log.lookup import BatchReader
+from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.testing.checkers.facts import Facts
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from cluster.local.load import Ledger
     from examples.checkout.proofs import Call
     from fusee.log.batch import Batch
-    from fusee.log.content import FramePlace
+    from fusee.log.content import FramePosition
 
 Log = list["Batch | None"]
 """By op; None where a batch is damaged."""
@@ -36,11 +36,11 @@ def read_log(directory: Path) -> Log:
     """Read the log of a replica that does not run. Changes nothing."""
     with _scanned(directory) as (device, scan):
         log = scan.content.log
-        lookup = Lookup(device.read, {header.number: header for header in scan.headers}, log)
+        lookup = BatchReader(device.read, {header.number: header for header in scan.headers}, log)
         return [lookup.batch(op) for op in range(1, log.head.op + 1)]
 
 
-def places_of_batches(directory: Path) -> list[FramePlace]:
+def places_of_batches(directory: Path) -> list[FramePosition]:
     """Return where the sound batches of a replica that does not run lie in its segments."""
     with _scanned(directory) as (_, scan):
         log = scan.content.log
@@ -49,11 +49,11 @@ def places_of_batches(directory: Path) -> list[FramePlace]:
 
 
 @contextmanager
-def _scanned(directory: Path) -> Generator[tuple[FileDevice, MemberScan]]:
+def _scanned(directory: Path) -> Generator[tuple[FileDevice, ReplicaScan]]:
     device = FileDevice(directory, candidate_methods()[0], 0)
     try:
         superblock = sb.choose(read_copies(device)).superblock
-        scan = MemberScan(device.read, device.files(), superblock)
+        scan = ReplicaScan(device.read, device.files(), superblock)
         scan.run()
         yield device, scan
     finally:

@@ -11,15 +11,15 @@ from cluster.local.group import LOOK_S, READY_S, NotReady
 from fusee.admin.plans.add_learners import epoch_of, teach
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.poll import NoAnswer, ask
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.base.addresses import join_address
-from fusee.wire.admin_messages import Replace, Status
+from fusee.wire.admin_messages import Replace, ReplicaCondition
 
 if TYPE_CHECKING:
     from cluster.local.group import Group, Replica
     from fusee.admin.status.group_view import GroupView
     from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import Answer, Question, Standing
+    from fusee.wire.admin_messages import Answer, Question, StatusReply
 
 ANSWER_S = 10.0
 """The new replica makes its directory; the primary answers when the group has decided."""
@@ -43,12 +43,12 @@ async def _ask(replica: Replica, question: Question) -> Answer:
     return await ask(join_address(*replica.place.listens), question, timeout_s=ANSWER_S)
 
 
-async def _blank(replica: Replica) -> Standing:
+async def _blank(replica: Replica) -> StatusReply:
     """Wait until a replica says that it belongs to no group."""
     deadline = time.monotonic() + READY_S
     while time.monotonic() < deadline:
         said = await replica.standing()
-        if said is not None and said.status == Status.BLANK:
+        if said is not None and said.status == ReplicaCondition.BLANK:
             return said
         await asyncio.sleep(LOOK_S)
     raise NotReady(f"{replica.place.name} is not blank\n{replica.process.last_words()}")
@@ -58,7 +58,7 @@ async def _look(group: Group) -> GroupView:
     """Wait until somebody leads; return the group as operators see it."""
     await group.primary()
     said = (await group.standings()).values()
-    view = judge([Heard(one.address, one, 0, one.at_us) for one in said if one is not None])
+    view = judge([Reply(one.address, one, 0, one.at_us) for one in said if one is not None])
     assert view is not None, "the primary has answered"
     return view
 

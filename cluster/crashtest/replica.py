@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 from cluster.local.replica import serve
 from fusee import Engine
 from fusee.io.host.clock import SystemClock
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.replicated import assemble_member
-from fusee.runtime.backends.standalone import Opening
+from fusee.runtime.backends.standalone import OpenParameters
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
-from fusee.vr.state import MS, Timing
+from fusee.vr.state import MS, ProtocolTiming
 
 if TYPE_CHECKING:
     from fusee import Cluster
@@ -46,16 +46,16 @@ class SetClock(SystemClock):
         self.ahead_us = AHEAD_US[signal.Signals(signal_number)]
 
 
-TIMING = Timing(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=1000 * MS)
+TIMING = ProtocolTiming(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=1000 * MS)
 """Faults last four seconds at most. With the default timeouts few of them would end a view."""
 
 
 def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
     """Do as `Engine.open`, with a clock that follows signals."""
-    clock, opening = SetClock(), Opening()
+    clock, opening = SetClock(), OpenParameters()
     for number in AHEAD_US:
         signal.signal(number, clock.set)
-    around = Surroundings(clock=clock, timing=TIMING)
+    around = Environment(clock=clock, timing=TIMING)
     return Engine(
         partial(assemble_member, Path(directory), cluster, around, opening),
         Registry(workflows),

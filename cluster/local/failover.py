@@ -23,7 +23,7 @@ from cluster.local.group import leaders, local_group
 from cluster.local.web import Unreachable, ask
 from fusee.admin.status.poll import ask as ask_replica
 from fusee.base.addresses import join_address
-from fusee.wire.admin_messages import Begun, HandOver
+from fusee.wire.admin_messages import HandOver, OperationStarted
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -104,7 +104,7 @@ async def hand_over(primary: Replica) -> float:
     address = join_address(*primary.place.listens)
     begun = time.perf_counter()
     answer = await ask_replica(address, question, timeout_s=HANDOVER_S)
-    if not isinstance(answer, Begun):
+    if not isinstance(answer, OperationStarted):
         raise NoSuccessor(f"{primary.place.name} does not hand over: {answer}")
     return begun
 

@@ -9,7 +9,7 @@ from fusee.base.addresses import join_address
 from fusee.io.disk.calibration import CALIBRATION_FILE, calibrate
 from fusee.io.disk.directory import make_directory
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import Member
 
@@ -26,7 +26,7 @@ def found(places: Sequence[Place], parent: Path) -> None:
         Member(slot, place.name, join_address(*place.group), secrets.token_bytes(16))
         for slot, place in enumerate(places)
     )
-    founded = Founded(secrets.token_bytes(16))
+    founded = BootstrapPoint(secrets.token_bytes(16))
     calibration = calibrate(parent)  # They share a disk, which need not be measured for each.
     for place, member in zip(places, members, strict=True):
         directory = place.directory(parent)

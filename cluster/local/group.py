@@ -25,7 +25,7 @@ from examples.checkout.children import child
 from examples.checkout.payment_client import URL_VARIABLE
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address
-from fusee.wire.admin_messages import AskStanding, Standing, Status
+from fusee.wire.admin_messages import GetStatus, ReplicaCondition, StatusReply
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Sequence
@@ -43,7 +43,7 @@ class NotReady(Exception):
     """The group did not get where it should be; the text says what its replicas said."""
 
 
-Standings = dict[str, Standing | None]
+Standings = dict[str, StatusReply | None]
 """By replica; None for those who do not answer."""
 
 
@@ -57,15 +57,15 @@ class Replica:
     """As seen from here."""
     has_own_disk: bool = False
 
-    async def standing(self) -> Standing | None:
+    async def standing(self) -> StatusReply | None:
         """Return how it says that it stands, None if it does not answer."""
         if not self.process.is_alive:
             return None
         try:
-            said = await ask(join_address(*self.place.listens), AskStanding())
+            said = await ask(join_address(*self.place.listens), GetStatus())
         except NoAnswer:
             return None
-        return said if isinstance(said, Standing) else None
+        return said if isinstance(said, StatusReply) else None
 
 
 class Group:
@@ -125,7 +125,7 @@ def leaders(said: Standings) -> list[str]:
 
 
 def _is_complete(said: Standings) -> bool:
-    up = [one for one in said.values() if one and one.status == Status.NORMAL]
+    up = [one for one in said.values() if one and one.status == ReplicaCondition.NORMAL]
     if len(up) < len(said) or len({one.view for one in up}) > 1 or not leaders(said):
         return False
     heads = [one.durable_op for one in up]

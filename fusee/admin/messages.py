@@ -13,11 +13,11 @@ import msgspec
 
 from fusee.api.requests import ClientRequest
 from fusee.engine.commands.delete import Deleted
-from fusee.engine.describe import JournalEntry, RunInfo, RunRow
-from fusee.engine.list_types import RunCount, Wanted
+from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
+from fusee.engine.list_types import ListRequest, RunCount
 from fusee.engine.tree import RunTree
 from fusee.wire.body import Body, body_decoder
-from fusee.wire.calls import Answered as CallAnswer
+from fusee.wire.calls import CallReply as CallAnswer
 from fusee.wire.calls import Ordinal
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class AskInfo(Message, frozen=True, tag="info"):
 class AskRuns(Message, frozen=True, tag="runs"):
     """Which runs are there?"""
 
-    wanted: Wanted = Wanted()
+    wanted: ListRequest = ListRequest()
 
 
 class AskCount(Message, frozen=True, tag="count"):
@@ -116,7 +116,7 @@ class OwnerInfo(Message, frozen=True, tag="info"):
 class Runs(Message, frozen=True, tag="runs"):
     """One page of a list, and where it goes on; see `engine.listing.Found`."""
 
-    rows: list[RunRow]
+    rows: list[RunListRow]
     cursor: str | None = None
 
 

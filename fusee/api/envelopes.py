@@ -19,16 +19,16 @@ import msgspec
 from msgspec import Meta
 
 from fusee.api.requests import AnyRequest
-from fusee.wire.calls import Answered, Number, Words
+from fusee.wire.calls import CallReply, CallStruct, Number
 
 
-class Unread(Words, frozen=True, tag="unread"):
+class Unread(CallStruct, frozen=True, tag="unread"):
     """What this release cannot read, and why. Never said: see `unread`."""
 
     text: str
 
 
-class Call(Words, frozen=True, tag="call"):
+class Call(CallStruct, frozen=True, tag="call"):
     """One call. Its origin waits for `timeout_ms`; None is for as long as it takes."""
 
     number: Number
@@ -36,20 +36,20 @@ class Call(Words, frozen=True, tag="call"):
     asked: AnyRequest | Unread
 
 
-class Forget(Words, frozen=True, tag="forget"):
+class Forget(CallStruct, frozen=True, tag="forget"):
     """Nobody waits for this call any more."""
 
     number: Number
 
 
-class Answer(Words, frozen=True, tag="answer"):
+class Answer(CallStruct, frozen=True, tag="answer"):
     """The one answer of a call."""
 
     number: Number
-    answered: Answered | Unread
+    answered: CallReply | Unread
 
 
-class Part(Words, frozen=True, tag="part"):
+class Part(CallStruct, frozen=True, tag="part"):
     """Some bytes of an `Answer` that is larger than a frame, in order."""
 
     number: Number
@@ -57,7 +57,7 @@ class Part(Words, frozen=True, tag="part"):
     is_last: bool
 
 
-class More(Words, frozen=True, tag="more"):
+class More(CallStruct, frozen=True, tag="more"):
     """The next part, please."""
 
     number: Number
@@ -86,13 +86,13 @@ def decode(data: bytes | bytearray | memoryview) -> Said:
         raise BadCall(str(error)) from None
 
 
-class _Asking(Words, frozen=True, tag="call"):
+class _Asking(CallStruct, frozen=True, tag="call"):
     """A call as far as every release reads it."""
 
     number: Number
 
 
-class _Answering(Words, frozen=True, tag="answer"):
+class _Answering(CallStruct, frozen=True, tag="answer"):
     """An answer, likewise."""
 
     number: Number

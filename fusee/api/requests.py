@@ -24,27 +24,37 @@ from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
-from fusee.engine.list_types import PAGE_RUNS, Found, RunCount
+from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.record.attributes import Attributes
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Closed
-from fusee.wire.calls import Began, Id, Name, Ordinal, Payload, StepOutcome, Taken, Value, Words
+from fusee.wire.calls import (
+    CallStruct,
+    Id,
+    Name,
+    Ordinal,
+    Payload,
+    SignalReply,
+    StartReply,
+    StepOutcome,
+    ValueReply,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable
 
-    from fusee.wire.calls import Answered
+    from fusee.wire.calls import CallReply
 
 R = TypeVar("R")
 _encode = msgspec.msgpack.Encoder().encode
 _decoder_of = cache(msgspec.msgpack.Decoder)
 
 
-class Request(Words, Generic[R], frozen=True):
+class Request(CallStruct, Generic[R], frozen=True):
     """A call whose result is of the type `R`."""
 
     result_type: ClassVar[Any]
-    """`R` at run time, for results that travel as msgpack inside a `Value`."""
+    """`R` at run time, for results that travel as msgpack inside a `ValueReply`."""
 
     @property
     def identity(self) -> str:
@@ -55,9 +65,9 @@ class Request(Words, Generic[R], frozen=True):
         """Return the request with defaults in the fields that this level does not use (K-4)."""
         return self
 
-    def answer_of(self, result: R) -> Answered:
+    def answer_of(self, result: R) -> CallReply:
         """Return a result as it travels."""
-        return Value(_encode(result))
+        return ValueReply(_encode(result))
 
     def result_of(self, answer: Any) -> R:
         """Return the result that has travelled."""
@@ -87,7 +97,7 @@ def unreadable_answer(text: str) -> EngineError:
     return EngineError(f"{done}, and this release does not understand its answer: {text}")
 
 
-class Start(Request[Began], frozen=True, tag="start"):
+class Start(Request[StartReply], frozen=True, tag="start"):
     """Begin a run, or find the one that the policy leads to."""
 
     workflow_id: Id
@@ -114,10 +124,10 @@ class Start(Request[Began], frozen=True, tag="start"):
         is_new = format_level >= FormatLevel.START_CONTEXT
         return self if is_new else replace(self, retention_s=None, trace_context={})
 
-    def answer_of(self, result: Began) -> Answered:
+    def answer_of(self, result: StartReply) -> CallReply:
         return result
 
-    def result_of(self, answer: Began) -> Began:
+    def result_of(self, answer: StartReply) -> StartReply:
         return answer
 
 
@@ -137,10 +147,10 @@ class Signal(Request[bool], frozen=True, tag="signal"):
     def identity(self) -> str:
         return self.signal_id or ""
 
-    def answer_of(self, result: bool) -> Answered:
-        return Taken(result)
+    def answer_of(self, result: bool) -> CallReply:
+        return SignalReply(result)
 
-    def result_of(self, answer: Taken) -> bool:
+    def result_of(self, answer: SignalReply) -> bool:
         return answer.input_differs
 
 
@@ -152,10 +162,10 @@ class Query(Request[bytes], frozen=True, tag="query"):
     name: Name
     payload: Payload
 
-    def answer_of(self, result: bytes) -> Answered:
-        return Value(result)
+    def answer_of(self, result: bytes) -> CallReply:
+        return ValueReply(result)
 
-    def result_of(self, answer: Value) -> bytes:
+    def result_of(self, answer: ValueReply) -> bytes:
         return answer.payload
 
 
@@ -180,10 +190,10 @@ class Result(Request[tuple[int, Closed]], frozen=True, tag="result"):
     timeout_s: float | None = None
     """The caller's own limit. A router applies it, and sends None."""
 
-    def answer_of(self, result: tuple[int, Closed]) -> Answered:
-        return Value(encode_records([result[1]]))
+    def answer_of(self, result: tuple[int, Closed]) -> CallReply:
+        return ValueReply(encode_records([result[1]]))
 
-    def result_of(self, answer: Value) -> tuple[int, Closed]:
+    def result_of(self, answer: ValueReply) -> tuple[int, Closed]:
         closed = decode_records(answer.payload)[0]
         assert isinstance(closed, Closed), closed
         assert self.ordinal is not None
@@ -208,14 +218,14 @@ class Newest(Request[int], frozen=True, tag="newest"):
     result_type: ClassVar[Any] = int
 
 
-class Runs(Request[Found], frozen=True, tag="runs"):
+class Runs(Request[RunPage], frozen=True, tag="runs"):
     """Return one page of a list of runs; the fields are those of `engine.listing.Wanted`."""
 
     query: str = ""
     limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
     cursor: str | None = None
     keys: dict[str, int] = {}
-    result_type: ClassVar[Any] = Found
+    result_type: ClassVar[Any] = RunPage
 
 
 class Count(Request[RunCount], frozen=True, tag="count"):

@@ -16,7 +16,7 @@ import msgspec
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.group_view import GroupView
 from fusee.admin.status.poll import NoAnswer, ask_group
-from fusee.admin.status.replies import Asked, Heard, Trouble, group_of
+from fusee.admin.status.replies import Asked, PollFailure, Reply, group_of
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -52,7 +52,7 @@ class GroupTarget(msgspec.Struct, frozen=True):
             raise nobody_answers(asked)
         return view
 
-    def judged(self, asked: Sequence[Asked], earlier: Sequence[Heard] = ()) -> GroupView | None:
+    def judged(self, asked: Sequence[Asked], earlier: Sequence[Reply] = ()) -> GroupView | None:
         """Return the same, None when nobody of the group answered."""
         view = judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
         # A group that is known to be there is not to be founded, whoever answers in its place.
@@ -66,9 +66,9 @@ class GroupTarget(msgspec.Struct, frozen=True):
 
 def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
     """Say who was asked, and what to look at."""
-    silent = [one for one in asked if not isinstance(one, Heard)]
+    silent = [one for one in asked if not isinstance(one, Reply)]
     lines = "".join(f"\n  {_text_of(one)}" for one in asked)
-    if any(one.trouble is Trouble.NOT_AUTHORISED for one in silent):
+    if any(one.trouble is PollFailure.NOT_AUTHORISED for one in silent):
         return CommandFailed(
             ExitCode.NOT_AUTHORISED,
             "no replica lets this command in; it needs a certificate of the cluster (--tls-cert)"
@@ -81,7 +81,7 @@ def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
 
 
 def _text_of(one: Asked) -> str:
-    if not isinstance(one, Heard):
+    if not isinstance(one, Reply):
         return one.text
     said = one.standing
     return f"{said.name} answers at {one.address}, in status {said.status}, and is no member"
@@ -91,7 +91,7 @@ def failure_of_call(error: NoAnswer) -> CommandFailed:
     """Return how a command ends whose one question to a replica was not answered."""
     if error.was_sent:
         code = ExitCode.UNKNOWN
-    elif error.trouble is Trouble.NOT_AUTHORISED:
+    elif error.trouble is PollFailure.NOT_AUTHORISED:
         code = ExitCode.NOT_AUTHORISED
     else:
         code = ExitCode.UNREACHABLE

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
-from fusee.admin.plans.failover import CannotMove, plan_move
+from fusee.admin.plans.failover import FailoverRefused, plan_move
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.poll import ask_group
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
@@ -21,9 +21,9 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, visible
 
 if TYPE_CHECKING:
-    from fusee.admin.plans.failover import Move
+    from fusee.admin.plans.failover import FailoverPlan
     from fusee.admin.status.candidates import Loss
-    from fusee.admin.status.group_view import GroupView, Leader, ReplicaView
+    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -118,7 +118,7 @@ def drain(
     click.echo(f"{replica.name} may be stopped: {loss.text}")
 
 
-def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, Move | None]:
+def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, FailoverPlan | None]:
     """Return what the loss of a replica means now, and the handover before it. Fails with 5."""
     loss = loss_of(view, replica.name)
     if loss is None or not loss.is_bearable:
@@ -126,13 +126,13 @@ def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, Move | None
         raise CommandFailed(ExitCode.REFUSED, f"refused: {why}. Nothing was changed")
     try:
         return loss, plan_move(view, None) if loss.leads else None
-    except CannotMove as error:
+    except FailoverRefused as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
 
 
 async def _give_way(
-    target: GroupTarget, view: GroupView, move: Move, grace_s: float, timeout_s: float
-) -> Leader:
+    target: GroupTarget, view: GroupView, move: FailoverPlan, grace_s: float, timeout_s: float
+) -> PrimaryInfo:
     """Have the replica that is drained hand over. What is refused has changed nothing."""
     try:
         leader, _ = await hand_over(target, view, move, grace_s=grace_s, timeout_s=timeout_s)

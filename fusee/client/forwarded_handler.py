@@ -38,28 +38,28 @@ from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.client.pending_requests import SEND_AGAIN_S
 from fusee.record.failure.encode import encode_failure
-from fusee.wire.calls import Elsewhere, Refused
+from fusee.wire.calls import ErrorReply, NotPrimaryReply
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.api.envelopes import Call
     from fusee.api.requests import Request
-    from fusee.client.local import Client
+    from fusee.client.local import LocalDispatcher
     from fusee.sdk.registry import Registry
     from fusee.sdk.workflow import Workflow
-    from fusee.wire.calls import Answered, CallTransport
+    from fusee.wire.calls import CallReply, CallTransport
 
 _CALLS_MAX = CALLS_AWAY_MAX + WAITING_CALLS_MAX
 """What one origin may have here; it counts itself, so more is a bug of it."""
 
 
-class Serving:
+class ForwardedRequestHandler:
     """Answers calls that travelled here."""
 
     def __init__(
         self,
-        here: Client,
+        here: LocalDispatcher,
         leads: Callable[[], bool],
         registry: Registry,
         transport: CallTransport,
@@ -84,7 +84,7 @@ class Serving:
     def called(self, slot: int, call: Call) -> None:
         """A replica asks for something. It is answered, unless it hangs up before."""
         if not self._leads():
-            answer = Answer(call.number, Elsewhere(may_have_begun=False))
+            answer = Answer(call.number, NotPrimaryReply(may_have_begun=False))
             if self._transport.send(slot, encode(answer)):
                 return
         key = slot, call.number
@@ -128,22 +128,22 @@ class Serving:
     async def _serve(self, slot: int, call: Call) -> None:
         timeout_s = None if call.timeout_ms is None else call.timeout_ms / 1000
         limit = asyncio.timeout(timeout_s)
-        answered: Answered
+        answered: CallReply
         try:
             async with limit:
                 answered = await self._carry_out(call.asked)
         except (NotPrimary, EngineStopped):
-            answered = Elsewhere(may_have_begun=True)
+            answered = NotPrimaryReply(may_have_begun=True)
         except Exception as error:
             if limit.expired():
                 return  # The origin has given up at the same time.
             # An error that has stopped the engine is no answer.
             stopped = self._here.core.closing
             level = self._here.format_level
-            answered = Elsewhere(may_have_begun=True) if stopped else _refusal(error, level)
+            answered = NotPrimaryReply(may_have_begun=True) if stopped else _refusal(error, level)
         await self._answer(slot, call.number, answered)
 
-    async def _answer(self, slot: int, number: int, answered: Answered) -> None:
+    async def _answer(self, slot: int, number: int, answered: CallReply) -> None:
         data = encode(Answer(number, answered))
         if len(data) > ADMIN_ANSWER_BYTES_MAX:
             error = Overloaded(
@@ -182,7 +182,7 @@ class Serving:
         finally:
             self._taken.pop(key, None)
 
-    async def _carry_out(self, asked: Request[Any] | Unread) -> Answered:
+    async def _carry_out(self, asked: Request[Any] | Unread) -> CallReply:
         if isinstance(asked, Unread):
             raise EngineError(
                 f"the primary, replica {self._replica} of release {__version__}, does not"
@@ -235,10 +235,12 @@ class Serving:
             raise PayloadMismatch(text) from None
 
 
-def _refusal(error: Exception, format_level: int) -> Refused:
+def _refusal(error: Exception, format_level: int) -> ErrorReply:
     """Return an error as it travels. The run that it tells of travels as its ordinal."""
     ordinal = 0
     if isinstance(error, AlreadyRunning | AlreadyFinished):
         run: Any = error.run
         ordinal, error.run = run.ordinal, None
-    return Refused(call_at_level(format_level, encode_failure, error.with_traceback(None)), ordinal)
+    return ErrorReply(
+        call_at_level(format_level, encode_failure, error.with_traceback(None)), ordinal
+    )

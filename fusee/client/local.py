@@ -19,23 +19,23 @@ from fusee.base.ids import Ticket
 from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
 from fusee.base.version import __version__
-from fusee.client.results import Unheard, within
-from fusee.client.waiters import tell
+from fusee.client.results import UnobservedFailures, within
+from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
 from fusee.engine.commands import delete, messages, start
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Pressure
-from fusee.engine.list_types import Wanted
-from fusee.engine.run_state import Finished, Run
+from fusee.engine.list_types import ListRequest
+from fusee.engine.run_state import Finished, RunState
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Closed, Started, Status
-from fusee.wire.calls import Began
+from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
-    from fusee.client.search import Finding
+    from fusee.client.search import SearchService
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
-    from fusee.engine.list_types import Found, RunCount
+    from fusee.engine.list_types import RunCount, RunPage
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -44,7 +44,7 @@ ADMISSION_TIMEOUT_S = 30.0
 _CONTINUED, _FAILED, _NO_PRESSURE = Status.CONTINUED, Status.FAILED, Pressure.NONE
 
 
-class Client:
+class LocalDispatcher:
     """The calls of one engine, on its loop."""
 
     def __init__(
@@ -68,10 +68,10 @@ class Client:
         """Makes the identities of calls that bring none."""
         self._confirm = confirm
         """Asks the group whether this engine still leads; None where nobody else can."""
-        self.finding: Finding | None = None
+        self.finding: SearchService | None = None
         """Asks the run store; None where there is none."""
         self._waiters: set[asyncio.Future[Any]] = set()
-        self._unheard = Unheard(core, loop)
+        self._unheard = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls wait for the pressure to fall."""
         self._room: asyncio.Event = asyncio.Event()
@@ -141,7 +141,7 @@ class Client:
         """
         try:
             return call(*args, **kwargs)
-        except (messages.Refused, RunStoreDamaged):
+        except (messages.SignalRefusal, RunStoreDamaged):
             raise
         except BaseException as error:
             self._on_bug(error)
@@ -156,7 +156,7 @@ class Client:
     def lose(self, error: NotPrimary) -> None:
         """The engine leads no more: by and by all waiters hear it, and ask who does."""
         waiters, self._waiters = self._waiters, set()
-        tell(self._loop, waiters, lambda: error)
+        fail_in_batches(self._loop, waiters, lambda: error)
         self._room.set()
 
     def stop(self, error: EngineStopped) -> None:
@@ -202,7 +202,7 @@ class Client:
         """Make a call of the engine; a refusal leaves once what it rests on is committed."""
         try:
             return self._guarded(call, *args, **kwargs)
-        except messages.Refused as refused:
+        except messages.SignalRefusal as refused:
             await self.committed(refused.ticket)
             await self._confirmed()
             error: FuseeError = refused.error
@@ -210,7 +210,7 @@ class Client:
 
     # ------------------------------------------------------------ calls
 
-    async def _start(self, request: requests.Start) -> Began:
+    async def _start(self, request: requests.Start) -> StartReply:
         workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
         assert request.retention_s is not None, "the engine that has the workflow has set it"
         await self._admit()
@@ -241,7 +241,7 @@ class Client:
             await self.committed(admitted.ticket)
             if not admitted.started_by_me:
                 await self._confirmed()
-        return Began(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
+        return StartReply(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
 
     async def _signal(self, request: requests.Signal) -> bool:
         workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
@@ -303,7 +303,9 @@ class Client:
     async def _show(
         self, request: requests.Show
     ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
-        def look(found: Run | Finished) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+        def look(
+            found: RunState | Finished,
+        ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
             info = describe.describe(found, self.core.journal_limits)
             if not request.with_journal:
                 return info, []
@@ -315,7 +317,7 @@ class Client:
         return await self._view(request.workflow_id, None, lambda found: found.ordinal)
 
     async def _view(
-        self, workflow_id: str, ordinal: int | None, look: Callable[[Run | Finished], T]
+        self, workflow_id: str, ordinal: int | None, look: Callable[[RunState | Finished], T]
     ) -> T:
         self._check_usable()
         found = self.core.table.find(workflow_id, ordinal)
@@ -326,14 +328,14 @@ class Client:
         await self._confirmed()
         return seen
 
-    async def _runs(self, request: requests.Runs) -> Found:
-        return await self._found(lambda finding: finding.find(Wanted(*astuple(request))))
+    async def _runs(self, request: requests.Runs) -> RunPage:
+        return await self._found(lambda finding: finding.find(ListRequest(*astuple(request))))
 
     async def _count(self, request: requests.Count) -> RunCount:
-        wanted = Wanted(request.query, keys=request.keys)
+        wanted = ListRequest(request.query, keys=request.keys)
         return await self._found(lambda finding: finding.count(wanted))
 
-    async def _found(self, ask: Callable[[Finding], Coroutine[Any, Any, T]]) -> T:
+    async def _found(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
         # First, for then the engine has heard of all that its node had decided (FR-2).
         await self._confirmed()
         self._check_usable()
@@ -375,7 +377,7 @@ class Client:
             key = found.workflow_id, found.ordinal
             if found.closed_status is None:
                 del found  # A waiter must not keep a run in memory (PK-5).
-                future: asyncio.Future[Run] = self._loop.create_future()
+                future: asyncio.Future[RunState] = self._loop.create_future()
                 take = partial(self._answer, future)
                 table.awaited.setdefault(key, []).append(take)
                 self._waiters.add(future)
@@ -386,7 +388,7 @@ class Client:
                     raise
                 finally:
                     self._waiters.discard(future)
-            elif isinstance(found, Run):
+            elif isinstance(found, RunState):
                 await self.committed(found.last_ticket)
             if found.closed_status is not _CONTINUED:
                 break
@@ -400,5 +402,5 @@ class Client:
         return ordinal, found.closed()
 
 
-def _ticket_of(found: Run | Finished) -> Ticket:
+def _ticket_of(found: RunState | Finished) -> Ticket:
     return Ticket(0) if isinstance(found, Finished) else found.last_ticket

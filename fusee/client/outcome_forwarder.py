@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.outcome_transfer import AttemptResult
     from fusee.engine.roles import Roles
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.executor.attempt import Attempt
     from fusee.wire.calls import StepAttempt, StepOutcome
 
@@ -63,7 +63,7 @@ class OutcomeForwarder:
         `running` are the attempts whose outcomes were wanted and whose functions have not ended.
         """
         self._has_warned = False
-        by_run: dict[Run, list[Attempt]] = {}
+        by_run: dict[RunState, list[Attempt]] = {}
         for attempt in running:
             by_run.setdefault(attempt.run, []).append(attempt)
         for run, attempts in by_run.items():

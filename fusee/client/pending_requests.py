@@ -20,8 +20,8 @@ from fusee.base.limits import (
     WAITING_CALLS_MAX,
     WIRE_FRAME_BYTES_MAX,
 )
-from fusee.client.waiters import tell
-from fusee.wire.calls import Elsewhere
+from fusee.client.waiters import fail_in_batches
+from fusee.wire.calls import NotPrimaryReply
 from fusee.wire.session import CHECKSUM_SIZE
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from fusee.api.envelopes import Unread
     from fusee.api.requests import AnyRequest, Request
-    from fusee.wire.calls import Answered, CallTransport
+    from fusee.wire.calls import CallReply, CallTransport
 
 
 CALL_BYTES_MAX = WIRE_FRAME_BYTES_MAX - CHECKSUM_SIZE
@@ -37,7 +37,7 @@ SEND_AGAIN_S = 0.005
 """How often something is tried that finds no room on its way."""
 
 
-class Lost(Exception):
+class RequestLost(Exception):
     """No answer will come. `may_have_begun` says whether the call may have been carried out."""
 
     def __init__(self, may_have_begun: bool) -> None:
@@ -45,7 +45,7 @@ class Lost(Exception):
         self.may_have_begun = may_have_begun
 
 
-class NoRoom(Exception):
+class TooManyRequests(Exception):
     """Too much is on its way already; nothing was sent."""
 
 
@@ -59,7 +59,7 @@ class _Away:
         slot: int,
         size_bytes: int,
         is_patient: bool,
-        future: asyncio.Future[Answered | Unread],
+        future: asyncio.Future[CallReply | Unread],
     ) -> None:
         self.slot = slot
         self.size_bytes = size_bytes
@@ -69,7 +69,7 @@ class _Away:
         """What has come of an answer that is larger than a frame."""
 
 
-class Outgoing:
+class PendingRequests:
     """What this replica has asked of others and has no answer to."""
 
     def __init__(self, transport: CallTransport, loop: asyncio.AbstractEventLoop) -> None:
@@ -85,10 +85,11 @@ class Outgoing:
 
     async def ask(
         self, slot: int, asked: Request[Any], timeout_s: float | None
-    ) -> Answered | Unread:
-        """Ask a replica; return its answer, which is never `Elsewhere`.
+    ) -> CallReply | Unread:
+        """Ask a replica; return its answer, which is never `NotPrimaryReply`.
 
-        Raises `Lost`, and `NoRoom` when too much is on its way; nothing was sent then.
+        Raises `RequestLost`, and `TooManyRequests` when too much is on its way; nothing was sent
+        then.
         """
         self._last = number = self._last + 1
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
@@ -99,7 +100,7 @@ class Outgoing:
         away = _Away(slot, len(data), timeout_s is None, self._loop.create_future())
         self._check_room(away)
         if not self._transport.send(slot, data):
-            raise Lost(may_have_begun=False)
+            raise RequestLost(may_have_begun=False)
         self._count(away, 1)
         self._away[number] = away
         try:
@@ -111,8 +112,8 @@ class Outgoing:
         finally:
             del self._away[number]
             self._count(away, -1)
-        if isinstance(answered, Elsewhere):
-            raise Lost(answered.may_have_begun)
+        if isinstance(answered, NotPrimaryReply):
+            raise RequestLost(answered.may_have_begun)
         return answered
 
     def _check_room(self, away: _Away) -> None:
@@ -124,7 +125,7 @@ class Outgoing:
                 count > 0 and self._bytes + away.size_bytes > CALLS_AWAY_BYTES_MAX
             )
         if is_full:
-            raise NoRoom
+            raise TooManyRequests
 
     def _count(self, away: _Away, change: int) -> None:
         self._bytes += change * away.size_bytes
@@ -171,7 +172,7 @@ class Outgoing:
         """No answers will come from the replicas in some slots."""
         self._unsaid = deque(one for one in self._unsaid if not is_lost(one[0]))
         lost = [away.future for away in self._away.values() if is_lost(away.slot)]
-        tell(self._loop, lost, lambda: Lost(may_have_begun=True))
+        fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
 
     def stop(self, error: EngineError) -> None:
         """The engine has stopped: whoever waits hears it."""

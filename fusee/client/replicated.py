@@ -24,20 +24,20 @@ from fusee.api.requests import (
 )
 from fusee.base.errors import EngineError, NotPrimary, RunNotFound
 from fusee.base.names import check_id
-from fusee.client.pending_requests import Outgoing
-from fusee.client.result_waiters import SharedEnds
+from fusee.client.pending_requests import PendingRequests
+from fusee.client.result_waiters import ResultWaiters
 from fusee.client.results import within
-from fusee.client.router import Carrier
+from fusee.client.router import RequestRouter
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.messages import committed_ordinal
 from fusee.record.kinds import Closed
-from fusee.wire.calls import Began
+from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
     from fusee.api.envelopes import Said
     from fusee.api.requests import Request
-    from fusee.client.forwarded_handler import Serving
-    from fusee.client.local import Client
+    from fusee.client.forwarded_handler import ForwardedRequestHandler
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.roles import Roles
     from fusee.wire.calls import CallTransport, StepOutcome
 
@@ -45,15 +45,15 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class GroupClient:
+class ReplicatedDispatcher:
     """Takes the calls of one engine of a group, on its loop."""
 
     def __init__(
         self,
-        here: Client,
+        here: LocalDispatcher,
         roles: Roles,
         transport: CallTransport,
-        serving: Serving,
+        serving: ForwardedRequestHandler,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
     ) -> None:
@@ -62,9 +62,9 @@ class GroupClient:
         self._transport = transport
         self._serving = serving
         self._check_usable = check_usable
-        self._outgoing = Outgoing(transport, loop)
-        self._carrier = Carrier(here, roles, self._outgoing, loop, check_usable)
-        self._ends = SharedEnds(loop)
+        self._outgoing = PendingRequests(transport, loop)
+        self._carrier = RequestRouter(here, roles, self._outgoing, loop, check_usable)
+        self._ends = ResultWaiters(loop)
         self._routes: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
             Start: self._start,
             Signal: self._signal,
@@ -125,7 +125,7 @@ class GroupClient:
         route = self._routes.get(type(request), self._carrier.carry)
         return route(request)
 
-    def _start(self, request: Start) -> Coroutine[Any, Any, Began]:
+    def _start(self, request: Start) -> Coroutine[Any, Any, StartReply]:
         # It always waits for the commit: its caller may ask another primary for the result.
         return self._carrier.carry(replace(request, is_acknowledged=True))
 

@@ -10,10 +10,10 @@ from fusee.api.envelopes import Unread
 from fusee.api.requests import unreadable_answer
 from fusee.base.errors import AlreadyFinished, AlreadyRunning
 from fusee.record.failure.encode import decode_failure
-from fusee.wire.calls import Refused
+from fusee.wire.calls import ErrorReply
 
 if TYPE_CHECKING:
-    from fusee.wire.calls import Answered
+    from fusee.wire.calls import CallReply
 
 
 class RunAt(msgspec.Struct, frozen=True):
@@ -22,11 +22,11 @@ class RunAt(msgspec.Struct, frozen=True):
     ordinal: int
 
 
-def value_of(answered: Answered | Unread) -> Any:
+def value_of(answered: CallReply | Unread) -> Any:
     """Return an answer that is none of an error; raise the error."""
     if isinstance(answered, Unread):
         raise unreadable_answer(answered.text)
-    if not isinstance(answered, Refused):
+    if not isinstance(answered, ErrorReply):
         return answered
     error = decode_failure(answered.failure)
     if isinstance(error, AlreadyRunning | AlreadyFinished):

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Closed
 
 
-class SharedEnds:
+class ResultWaiters:
     """The subscriptions of one replica. Lives on the application's loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -70,7 +70,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
             raise AssertionError(f"run {key} ended as {closed.status}")
 
 
-class Unheard:
+class UnobservedFailures:
     """Failures that nobody waited for: the log tells of those that nobody asks for soon, either.
 
     A run may fail before its caller, whom `start` has just told of it, can ask for the result. So

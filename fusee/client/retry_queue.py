@@ -22,7 +22,7 @@ PAUSE_S_MAX = 0.25
 TRIES_MAX = 100
 
 
-class Standby:
+class RetryQueue:
     """Where the calls of one replica wait for a primary. Lives on the application's loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:

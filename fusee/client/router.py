@@ -16,13 +16,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import EngineError, NoQuorum, NotPrimary, OutcomeUnknown, Overloaded
-from fusee.client.pending_requests import Lost, NoRoom, Outgoing
+from fusee.client.pending_requests import PendingRequests, RequestLost, TooManyRequests
 from fusee.client.replies import value_of
-from fusee.client.retry_queue import Standby
+from fusee.client.retry_queue import RetryQueue
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
-    from fusee.client.local import Client
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.roles import Roles
 
 T = TypeVar("T")
@@ -35,14 +35,14 @@ _OVERLOADED = "the primary is overloaded, and one before may have done what was 
 _REPEAT = "repeat the call with the same id"
 
 
-class Carrier:
+class RequestRouter:
     """Lives on the application's loop."""
 
     def __init__(
         self,
-        here: Client,
+        here: LocalDispatcher,
         roles: Roles,
-        outgoing: Outgoing,
+        outgoing: PendingRequests,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
     ) -> None:
@@ -51,7 +51,7 @@ class Carrier:
         self._outgoing = outgoing
         self._loop = loop
         self._check_usable = check_usable
-        self._calls, self._results = Standby(loop), Standby(loop)
+        self._calls, self._results = RetryQueue(loop), RetryQueue(loop)
         """Those that have no primary; waits for results are without end."""
 
     def role_changed(self) -> None:
@@ -95,9 +95,9 @@ class Carrier:
                     return await self._forward(request, until_s)
             except NotPrimary:
                 may_have_begun = True
-            except Lost as lost:
+            except RequestLost as lost:
                 may_have_begun = may_have_begun or lost.may_have_begun
-            except NoRoom:
+            except TooManyRequests:
                 if not has_waited:
                     raise Overloaded(_TOO_MANY) from None
             except Overloaded as error:
@@ -123,10 +123,10 @@ class Carrier:
         return not self._roles.is_replaced
 
     async def _forward(self, request: Request[T], until_s: float | None) -> T:
-        """Send a request to the primary. Raises `Lost` if there is none, too."""
+        """Send a request to the primary. Raises `RequestLost` if there is none, too."""
         primary = self._roles.primary
         if primary is None:
-            raise Lost(may_have_begun=False)
+            raise RequestLost(may_have_begun=False)
         left_s = None if until_s is None else max(0, until_s - self._loop.time())
         sent = request.at_level(self._here.core.log.format_level)
         return request.result_of(value_of(await self._outgoing.ask(primary, sent, left_s)))

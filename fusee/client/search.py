@@ -15,20 +15,20 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
-from fusee.engine.run_state import Run
-from fusee.io.host.background import BREAKS_MAX, END_S_MAX, beside
+from fusee.engine.run_state import RunState
+from fusee.io.host.background import BREAKS_MAX, END_S_MAX, run_in_background
 from fusee.store.failures import unreadable
-from fusee.store.search.executor import Finder
+from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.list_types import Found, Held, RunCount, Wanted
+    from fusee.engine.list_types import Held, ListRequest, RunCount, RunPage
     from fusee.engine.run_state import Finished
-    from fusee.io.host.environment import Aside
+    from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
     from fusee.store.reader import Reader
 
 T = TypeVar("T")
@@ -56,12 +56,12 @@ class SearchableStore(Protocol):
         ...
 
     @property
-    def place(self) -> Place:
+    def place(self) -> DatabaseLocation:
         """The location of the current database."""
         ...
 
 
-class Finding:
+class SearchService:
     """Answers queries for the runs of one engine, on its loop."""
 
     def __init__(
@@ -70,17 +70,18 @@ class Finding:
         store: Store,
         stored: SearchableStore,
         feed: Callable[[], object],
-        run_aside: Callable[[Callable[[], None], str], Aside],
+        run_aside: Callable[[Callable[[], None], str], BackgroundJob],
         wake: Wake,
         code: Sequence[tuple[str, str]],
     ) -> None:
-        """`feed` hands to the store whatever is committed, at once. `code` is `Finder`'s."""
+        """`feed` hands to the store whatever is committed, at once. `code` is
+        `SearchExecutor`'s."""
         self._code = code
         self._feed = feed
         self._core = core
         self._store = store
         self._stored = stored
-        self._finder: Finder | None = None
+        self._finder: SearchExecutor | None = None
         self._run_aside = run_aside
         self._wake = wake
         self._turn = asyncio.Lock()
@@ -88,15 +89,15 @@ class Finding:
         """Held by the thread that uses the connection, so that `close` can wait for it."""
         self._asked = 0
 
-    async def find(self, wanted: Wanted) -> Found:
+    async def find(self, wanted: ListRequest) -> RunPage:
         """Return one page of a list. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(lambda finder, held, now_us: finder.find(wanted, held, now_us))
 
-    async def count(self, wanted: Wanted) -> RunCount:
+    async def count(self, wanted: ListRequest) -> RunCount:
         """Count runs. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(lambda finder, held, now_us: finder.count(wanted, held, now_us))
 
-    async def _answer(self, look: Callable[[Finder, Held, int], T]) -> T:
+    async def _answer(self, look: Callable[[SearchExecutor, Held, int], T]) -> T:
         if self._asked >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
         self._asked += 1
@@ -112,7 +113,7 @@ class Finding:
                     with self._in_use:
                         return look(finder, held, now_us)
 
-                return await beside(
+                return await run_in_background(
                     work,
                     "fusee-finder",
                     self._run_aside,
@@ -122,13 +123,13 @@ class Finding:
         finally:
             self._asked -= 1
 
-    def _connected(self) -> Finder:
+    def _connected(self) -> SearchExecutor:
         stored = self._stored
         try:
             connection = stored.place.connect()
         except (sqlite3.Error, OSError) as error:
             raise unreadable(error) from error
-        return Finder(connection, code=self._code, on_damage=stored.on_damage)
+        return SearchExecutor(connection, code=self._code, on_damage=stored.on_damage)
 
     async def _applied(self, op: int) -> None:
         """Wait until the store has a batch, so that a list holds what was acknowledged before."""
@@ -166,10 +167,10 @@ class Finding:
             self._finder.break_off()
 
 
-def held_of(runs: Iterable[Run | Finished]) -> Held:
+def held_of(runs: Iterable[RunState | Finished]) -> Held:
     """Return why runs cannot move, of those that cannot."""
     return {
         (run.workflow_id, run.ordinal): run.held.reason
         for run in runs
-        if isinstance(run, Run) and run.held is not None and run.is_open
+        if isinstance(run, RunState) and run.held is not None and run.is_open
     }

@@ -17,7 +17,7 @@ TOLD_MAX = 100
 """So many are told in one iteration of the loop."""
 
 
-def tell(
+def fail_in_batches(
     loop: asyncio.AbstractEventLoop,
     waiters: Iterable[asyncio.Future[Any]],
     make_error: Callable[[], BaseException],

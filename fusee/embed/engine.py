@@ -32,11 +32,16 @@ from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
-from fusee.runtime.backends.standalone import Assemble, Opening, assemble_directory, assemble_memory
+from fusee.runtime.backends.standalone import (
+    Assemble,
+    OpenParameters,
+    assemble_directory,
+    assemble_memory,
+)
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
-from fusee.runtime.lifecycle import Life
+from fusee.runtime.lifecycle import Runtime
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
@@ -45,9 +50,9 @@ from fusee.sdk.workflow import Workflow
 if TYPE_CHECKING:
     from fusee.admin.health.asgi import HealthApp
     from fusee.admin.health.server import HealthServer
-    from fusee.runtime.backends.bootstrap import Founding
+    from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.health import Observer
+    from fusee.runtime.health import HealthMonitor
 
 R = TypeVar("R")
 
@@ -56,8 +61,8 @@ class _OpenState:
     """What opening creates. Views from `options(...)` share it, even if they were made before."""
 
     def __init__(self) -> None:
-        self.life: Life | None = None
-        self.founding: Founding | None = None
+        self.life: Runtime | None = None
+        self.founding: PendingOpen | None = None
         """What opens an engine whose group may be founded later."""
         self.systemd: SystemdNotifier | None = None
         self.health_server: HealthServer | None = None
@@ -78,8 +83,8 @@ class Engine(EngineCalls):
         config: EngineConfig | None = None,
         *,
         has_admin: bool = True,
-        surroundings: Surroundings | None = None,
-        opening: Opening | None = None,
+        surroundings: Environment | None = None,
+        opening: OpenParameters | None = None,
         joins_group: bool = False,
     ) -> None:
         self.config = config or EngineConfig()
@@ -87,9 +92,9 @@ class Engine(EngineCalls):
         self._assemble = assemble
         self._registry = registry
         self._has_admin = has_admin
-        self._surroundings = surroundings or Surroundings()
+        self._surroundings = surroundings or Environment()
         self._state = _OpenState()
-        self._opening = opening or Opening()
+        self._opening = opening or OpenParameters()
         self._has_health_app = False
         self._options = StartOptions()
         self._joins_group = joins_group
@@ -168,7 +173,7 @@ class Engine(EngineCalls):
             telemetry=telemetry,
             accept_unknown_workflows=accept_unknown_workflows,
         )
-        surroundings, opening = Surroundings(), Opening()
+        surroundings, opening = Environment(), OpenParameters()
         return Engine(
             _assemble(os.fspath(settings.dir), cluster, surroundings, opening),
             Registry(workflows),
@@ -185,7 +190,7 @@ class Engine(EngineCalls):
             raise EngineError("this engine was opened before; call Engine.open again")
         loop = asyncio.get_running_loop()
         self._state.bridge.attach(loop)
-        self._state.life = Life(
+        self._state.life = Runtime(
             loop,
             self._assemble,
             self._registry,
@@ -211,14 +216,14 @@ class Engine(EngineCalls):
             self._state.systemd.report_ready()
         return self
 
-    async def _open(self, life: Life) -> None:
+    async def _open(self, life: Runtime) -> None:
         if not self._joins_group:
             await life.open()
             return
         # Loaded here: an engine that is alone has nobody to wait for.
-        from fusee.runtime.backends.bootstrap import Founding
+        from fusee.runtime.backends.bootstrap import PendingOpen
 
-        self._state.founding = Founding(life, self._opening)
+        self._state.founding = PendingOpen(life, self._opening)
         await self._state.founding.begin(is_ready=self.config.wait == "ready")
 
     async def __aexit__(
@@ -272,7 +277,7 @@ class Engine(EngineCalls):
         return None if self._state.life is None else self._state.life.stopped
 
     @property
-    def life(self) -> Life:
+    def life(self) -> Runtime:
         """The open parts of the engine, for the command line and for tests."""
         if self._state.life is None or not self._state.life.was_opened:
             raise EngineError(NOT_OPEN)
@@ -297,11 +302,13 @@ class Engine(EngineCalls):
                 life.wake_loop(life.enable_metrics)
         return HealthApp(self._observer().look)
 
-    def _observer(self, wake: Wake | None = None) -> Observer:
+    def _observer(self, wake: Wake | None = None) -> HealthMonitor:
         # Loaded here: most engines are asked nothing, and need not pay for it.
-        from fusee.runtime.health import Observer
+        from fusee.runtime.health import HealthMonitor
 
-        return Observer(self._opening, lambda: self._state.life, self._surroundings.clock, wake)
+        return HealthMonitor(
+            self._opening, lambda: self._state.life, self._surroundings.clock, wake
+        )
 
     def _serve_health(self) -> None:
         if (health := self.config.health) is not False:
@@ -394,7 +401,7 @@ class Engine(EngineCalls):
 
 
 def _assemble(
-    path: str, cluster: Cluster | None, surroundings: Surroundings, opening: Opening
+    path: str, cluster: Cluster | None, surroundings: Environment, opening: OpenParameters
 ) -> Assemble:
     if cluster is None:
         if path == MEMORY:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from fusee.api.requests import Caller, Runs
-from fusee.engine.list_types import PAGE_RUNS, Wanted
+from fusee.engine.list_types import PAGE_RUNS, ListRequest
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.ops.search import SearchChange
 from fusee.search.expressions import Compare, Contains, Field, Instant, narrowed, text_of
@@ -14,7 +14,7 @@ from fusee.search.parser import parse
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.describe import RunRow
+    from fusee.engine.describe import RunListRow
     from fusee.search.expressions import Condition
 
 
@@ -27,7 +27,7 @@ class RunList:
     def __init__(
         self,
         client: Caller,
-        wanted: Wanted,
+        wanted: ListRequest,
         limit: int | None,
     ) -> None:
         if limit is not None and (type(limit) is not int or limit < 1):
@@ -35,7 +35,7 @@ class RunList:
         self._client = client
         self._wanted = wanted
         self._left = limit
-        self._rows: list[RunRow] = []
+        self._rows: list[RunListRow] = []
         self._is_done = False
         self.cursor: str | None = wanted.cursor
         """Where the next list of this query goes on, once all rows of this one have been read; None
@@ -44,7 +44,7 @@ class RunList:
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> RunRow:
+    async def __anext__(self) -> RunListRow:
         if not self._rows and not self._is_done:
             await self._read()
         if not self._rows:
@@ -62,7 +62,7 @@ class RunList:
         self._is_done = found.cursor is None or self._left == 0
 
 
-def matching(query: str, match: Iterable[SearchChange], cursor: str | None = None) -> Wanted:
+def matching(query: str, match: Iterable[SearchChange], cursor: str | None = None) -> ListRequest:
     """Return a query for runs that have these values as well. Raises `BadQuery`.
 
     Values do not pass through a text that somebody put together, and their keys are declared by
@@ -93,6 +93,6 @@ def matching(query: str, match: Iterable[SearchChange], cursor: str | None = Non
             tests.append(Compare(field, "=", Instant(int(value))))
         else:
             tests.append(Compare(field, "=", value))
-    return Wanted(
+    return ListRequest(
         text_of(narrowed(parse(query), tests)) if tests else query, cursor=cursor, keys=keys
     )

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from fusee.embed.run_handle import Run
     from fusee.embed.run_list import RunList
     from fusee.engine.commands.start import OnConflict, Reuse
-    from fusee.engine.describe import JournalEntry, RunInfo, RunRow
+    from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
     from fusee.sdk.messages import Asking, Sending
@@ -197,7 +197,7 @@ class SyncRunList:
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> RunRow:
+    def __next__(self) -> RunListRow:
         row = self._bridge.call(lambda: anext(self._runs, None))
         if row is None:
             raise StopIteration

@@ -23,17 +23,17 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
 HEAD_BYTES_MAX = ID_BYTES_MAX + 64
 CHUNK_BYTES_MAX = GROUP_BYTES_MAX - 2 * HEAD_BYTES_MAX
 
 
-Part = tuple["Run", "list[AnyRecord]", int]
+Part = tuple["RunState", "list[AnyRecord]", int]
 
 
-def append_turn(core: Core, run: Run, records: list[AnyRecord], marks: int) -> Ticket:
+def append_turn(core: Core, run: RunState, records: list[AnyRecord], marks: int) -> Ticket:
     """Append a turn, together with what it sends to other runs.
 
     Of several groups the last one has the marks. Any of them may hold what `DESCRIBES` tells of.
@@ -44,7 +44,7 @@ def append_turn(core: Core, run: Run, records: list[AnyRecord], marks: int) -> T
     parts: list[Part] = [(run, [], described)]
     size = 0
     for record in records:
-        more: list[tuple[Run, AnyRecord]] = [(run, record)]
+        more: list[tuple[RunState, AnyRecord]] = [(run, record)]
         if sent and type(record) is Completed and record.position in sent:
             more.append(sent[record.position])
         more_size = sum(len(encode_records([item])) + HEAD_BYTES_MAX for _, item in more)

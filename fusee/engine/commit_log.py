@@ -128,7 +128,7 @@ class CommitLog(Protocol):
         ...
 
 
-class GroupLog(CommitLog, Protocol):
+class GroupCommitLog(CommitLog, Protocol):
     """A log that others may lead: what an engine needs beside it to follow, and to step back.
 
     Roles come in order with the commits: what was committed before one is known before it. Who

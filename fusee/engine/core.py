@@ -20,12 +20,12 @@ from fusee.engine.append import CHUNK_BYTES_MAX, append_turn
 from fusee.engine.commands import messages
 from fusee.engine.gate import Gate
 from fusee.engine.ops.step import clear_inbox, keep_arrived, start
-from fusee.engine.residency.park import Parking
-from fusee.engine.residency.resume import Returning
-from fusee.engine.run_state import Held, Run
+from fusee.engine.residency.park import RunParker
+from fusee.engine.residency.resume import ActiveRunLoader
+from fusee.engine.run_state import Held, RunState
 from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
-from fusee.engine.turn_monitor import TurnWatch
+from fusee.engine.turn_monitor import TurnMonitor
 from fusee.journal.history import DamagedJournal
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.journal.texts import woken_from_outside
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp, Program, Steps
-    from fusee.engine.residency.takeover import Waking
+    from fusee.engine.residency.takeover import TakeoverReplay
     from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
 
@@ -99,7 +99,7 @@ class Core:
         *,
         table: RunTable,
         steps: Steps,
-        load_program: Callable[[Run, Machine], Program | Held],
+        load_program: Callable[[RunState, Machine], Program | Held],
         wake: Callable[[], None],
         say: Callable[[list[tuple[int, str]]], None] = _say_nothing,
         journal_limits: JournalLimits = USUAL_LIMITS,
@@ -113,42 +113,42 @@ class Core:
         """Emits log lines of workflow code, once what they tell is committed."""
         self.meter: Meter | None = None
         """Counts the work for metrics; None unless the engine has a health endpoint."""
-        self.on_append: Callable[[Run, Sequence[AnyRecord]], None] | None = None
+        self.on_append: Callable[[RunState, Sequence[AnyRecord]], None] | None = None
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unheard: Callable[[tuple[str, str]], object] = _note_nothing
         """Is told which run has failed while nobody waited for it, and how."""
         self.table = table
         self.gate = Gate()
         self.timers = Timers()
-        self.parking = Parking(self)
-        self.returning = Returning(self)
-        self.ready: deque[Run] = deque()
-        self.starting: deque[tuple[Run, PendingOp]] = deque()
+        self.parking = RunParker(self)
+        self.returning = ActiveRunLoader(self)
+        self.ready: deque[RunState] = deque()
+        self.starting: deque[tuple[RunState, PendingOp]] = deque()
         """Steps of these turns that need not wait for the flush: read-only, or durable before."""
-        self.start: Callable[[tuple[Run, PendingOp]], None] = MethodType(start, self)
+        self.start: Callable[[tuple[RunState, PendingOp]], None] = MethodType(start, self)
         """Runs the function of a (run, operation) whose gate has opened."""
         self.draining = False
         """No turn runs and no function starts: the engine closes, or another replica leads."""
         self.closing = False
         """For good: no role changes that any more."""
-        self.waking: Waking | None = None
+        self.waking: TakeoverReplay | None = None
         """The runs of a new reign that are still to be brought back."""
         self.is_awake = False
         """The owner runs turns now or is about to, and needs no waking."""
         self.has_answered = False
         """A caller was answered since the owner last reset this, and needs the event loop."""
-        self.watch = TurnWatch()
+        self.watch = TurnMonitor()
         self.storage_full = False
         self.held_told = self.held_until_us = 0
         """How many runs were held within the hour that ends then."""
-        self.detached: deque[tuple[Run, Program]] = deque()
+        self.detached: deque[tuple[RunState, Program]] = deque()
         """Code that has left memory as far as the engine goes, by run, and is not unwound yet."""
         self.unwilling = 0
         """How many tasks have refused to unwind; they are leaked."""
 
     # ------------------------------------------------------------ primitives
 
-    def append(self, run: Run, records: Sequence[AnyRecord], marks: int = 0) -> Ticket:
+    def append(self, run: RunState, records: Sequence[AnyRecord], marks: int = 0) -> Ticket:
         """Append one group of a run's records: visible now, durable when its ticket commits."""
         data: bytes | memoryview = encode_records(records)
         is_large = len(data) >= WEIGHED_BYTES_MIN
@@ -168,7 +168,7 @@ class Core:
             self.on_append(run, records)
         return ticket
 
-    def append_together(self, parts: Sequence[tuple[Run, Sequence[AnyRecord], int]]) -> Ticket:
+    def append_together(self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]]) -> Ticket:
         """Append groups of several runs under one ticket: none survives without the others."""
         groups: list[tuple[ShardId, bytes]] = []
         for run, records, marks in parts:
@@ -186,7 +186,7 @@ class Core:
             self.log.weigh()
         return ticket
 
-    def queue(self, run: Run) -> None:
+    def queue(self, run: RunState) -> None:
         """Give the run a turn soon."""
         if not run.queued and not self.draining:
             run.queued = True
@@ -198,20 +198,20 @@ class Core:
         """Run no turn and start no function from here on."""
         self.closing = self.draining = True
 
-    def compact(self, run: Run) -> None:
+    def compact(self, run: RunState) -> None:
         """The end of a run is committed: keep of it what the store will soon have."""
         self.table.compact(run, self.log.committed_op)
 
     # ------------------------------------------------------------ timers of a run
 
-    def arm_timer(self, run: Run, position: int, due_us: int) -> None:
+    def arm_timer(self, run: RunState, position: int, due_us: int) -> None:
         """Arm the timer of an operation, replacing the one it has."""
         self.disarm_timer(run, position)
         key = TimerKey(due_us, run.shard, run.workflow_id, run.ordinal, position)
         run.timers[position] = key
         self.timers.add(key)
 
-    def disarm_timer(self, run: Run, position: int) -> None:
+    def disarm_timer(self, run: RunState, position: int) -> None:
         """Disarm the timer of an operation, if it has one."""
         key = run.timers.pop(position, None)
         if key is not None:
@@ -219,14 +219,14 @@ class Core:
 
     # ------------------------------------------------------------ losing the code of a run
 
-    def unload(self, run: Run) -> None:
+    def unload(self, run: RunState) -> None:
         """Take the code of a run out of memory. Nothing is recorded, no effect of it runs."""
         program, run.program = run.program, None
         if program is not None and (refused := program.evict()):
             self._tell_unwilling(run, refused)
         self._forget(run)
 
-    def detach(self, run: Run) -> None:
+    def detach(self, run: RunState) -> None:
         """Do the same, but unwind the code later, in `unwind_some`: until then it is inert."""
         program, run.program = run.program, None
         if program is not None:
@@ -240,7 +240,7 @@ class Core:
             self._tell_unwilling(run, program.evict())
         return bool(self.detached)
 
-    def _tell_unwilling(self, run: Run, names: list[str]) -> None:
+    def _tell_unwilling(self, run: RunState, names: list[str]) -> None:
         """Count and log the tasks of a run that refused to unwind."""
         for name in names:
             self.unwilling += 1
@@ -252,7 +252,7 @@ class Core:
                 )
                 self.say([(WARNING, text)])
 
-    def _forget(self, run: Run) -> None:
+    def _forget(self, run: RunState) -> None:
         """Forget what only the code of a run needs."""
         for position in list(run.timers):
             self.disarm_timer(run, position)
@@ -264,13 +264,13 @@ class Core:
         run.attempts = {}
         run.finishing = False
 
-    def reload(self, run: Run) -> None:
+    def reload(self, run: RunState) -> None:
         """Take the code of a run out of memory and bring it back by replay."""
         keep_arrived(self, run)
         self.unload(run)
         self.queue(run)
 
-    def hold(self, run: Run, held: Held) -> None:
+    def hold(self, run: RunState, held: Held) -> None:
         """The run cannot move. It is not failed, and uses no CPU until something changes."""
         keep_arrived(self, run)
         run.held = held
@@ -283,7 +283,7 @@ class Core:
         if run.is_open and not held.is_meant:
             self._tell_held(run, held)
 
-    def _tell_held(self, run: Run, held: Held) -> None:
+    def _tell_held(self, run: RunState, held: Held) -> None:
         """Whoever waits for the run hears nothing, so the log has to say it."""
         now_us = self.log.now_us()
         if now_us >= self.held_until_us:
@@ -296,12 +296,12 @@ class Core:
             text += "\n  If more runs are held, `fusee runs list --status held` names them"
         self.gate.when(run.last_ticket, self.say, [(WARNING, text)])
 
-    def hold_woken(self, run: Run, program: Program) -> None:
+    def hold_woken(self, run: RunState, program: Program) -> None:
         """Hold a run whose code something else has woken than what its journal knows (J-7)."""
         machine, source = program.machine, program.rest().source
         self.hold_for(run, woken_from_outside(machine.facts, machine.position, source))
 
-    def hold_for(self, run: Run, error: CodeError | PayloadError | DamagedJournal) -> None:
+    def hold_for(self, run: RunState, error: CodeError | PayloadError | DamagedJournal) -> None:
         """Hold a run for an error of its code or its journal."""
         if isinstance(error, NonDeterminism):
             reason = "nondeterminism"

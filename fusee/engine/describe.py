@@ -15,7 +15,7 @@ import msgspec
 
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
-from fusee.engine.run_state import Finished, Run, records_of
+from fusee.engine.run_state import Finished, RunState, records_of
 from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.journal.texts import operation_text
@@ -141,7 +141,7 @@ class JournalEntry(msgspec.Struct, frozen=True):
     `input` is then a JSON object with `base`, the whole `size_bytes`, and the `added` texts."""
 
 
-class RunRow(msgspec.Struct, frozen=True):
+class RunListRow(msgspec.Struct, frozen=True):
     """One run in a list."""
 
     id: str
@@ -160,12 +160,12 @@ def status_word(status: Status | None) -> RunStatus:
     return RunStatus.RUNNING if status is None else RunStatus[status.name]
 
 
-def row(run: Run | Finished) -> RunRow:
+def row(run: RunState | Finished) -> RunListRow:
     """Return a run as a row of a list."""
     started = run.facts()
-    held = run.held if isinstance(run, Run) else None
+    held = run.held if isinstance(run, RunState) else None
     closed = run.closed() if run.closed_status is not None else None
-    return RunRow(
+    return RunListRow(
         run.workflow_id,
         run.ordinal,
         started.workflow,
@@ -177,11 +177,11 @@ def row(run: Run | Finished) -> RunRow:
     )
 
 
-def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInfo:
+def describe(run: RunState | Finished, limits: JournalLimits | None = None) -> RunInfo:
     """Return everything that describes one run."""
     history = build_history(records_of(run))
     started = history.started
-    held = run.held if isinstance(run, Run) else None
+    held = run.held if isinstance(run, RunState) else None
     unread: dict[str, int] = {}
     for signal in history.unread():
         unread[signal.name] = unread.get(signal.name, 0) + 1
@@ -202,8 +202,8 @@ def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInf
         error=_failure_text(closed.payload)
         if closed and closed.payload and _failed(closed)
         else None,
-        waits_for_nothing=_waits_for_nothing(run) if isinstance(run, Run) else None,
-        code=_code(run) if isinstance(run, Run) else None,
+        waits_for_nothing=_waits_for_nothing(run) if isinstance(run, RunState) else None,
+        code=_code(run) if isinstance(run, RunState) else None,
         continued_as=run.ordinal + 1 if run.closed_status is Status.CONTINUED else None,
         continues=None if run.continues is None else run.ordinal - 1,
         first_of_chain=None if run.continues is None else run.first_ordinal,
@@ -215,12 +215,12 @@ def describe(run: Run | Finished, limits: JournalLimits | None = None) -> RunInf
     )
 
 
-def _newest_unread(run: Run | Finished, history: History) -> UnreadSignal | None:
+def _newest_unread(run: RunState | Finished, history: History) -> UnreadSignal | None:
     unread = history.unread()
     if not unread:
         return None
     newest = unread[-1]
-    unfit = run.signals.unfit if isinstance(run, Run) and run.signals is not None else ()
+    unfit = run.signals.unfit if isinstance(run, RunState) and run.signals is not None else ()
     has_wrong_type = any(signal.number == newest.number for signal in unfit)
     return UnreadSignal(newest.name, newest.signal_id, has_wrong_type)
 
@@ -241,7 +241,7 @@ def _signalled(history: History) -> list[str]:
     return list(dict.fromkeys(sent))[:TREE_RUNS_MAX]
 
 
-def _code(run: Run) -> str | None:
+def _code(run: RunState) -> str | None:
     """Say where the code of a run waits, None while it is not in memory or being replayed."""
     program = run.program
     if program is None or program.machine.history is not None:
@@ -249,7 +249,7 @@ def _code(run: Run) -> str | None:
     return program.rest().source or None
 
 
-def _waits_for_nothing(run: Run) -> str | None:
+def _waits_for_nothing(run: RunState) -> str | None:
     """Say where the code of a run waits for what only that code could bring, None if it does not.
 
     An event that no task of the run will set, a future nobody has: each outcome that could give
@@ -277,11 +277,11 @@ def _failure_text(payload: bytes) -> str:
     return f"{kind}: {message}"
 
 
-def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
+def _pending(run: RunState | Finished, history: History) -> list[PendingOperation]:
     done = {c.position for c in history.deliveries} | set(history.undelivered)
     done |= set(history.immediate)
     found: list[PendingOperation] = []
-    program = run.program if isinstance(run, Run) else None
+    program = run.program if isinstance(run, RunState) else None
     for position, record in history.scheduled.items():
         if isinstance(record, Immediate) or position in done:
             continue
@@ -306,7 +306,7 @@ def _pending(run: Run | Finished, history: History) -> list[PendingOperation]:
     return found
 
 
-def journal(run: Run | Finished, *, full_inputs: bool = True) -> list[JournalEntry]:
+def journal(run: RunState | Finished, *, full_inputs: bool = True) -> list[JournalEntry]:
     """Return the operations of a run in the order its code called them.
 
     With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
@@ -442,7 +442,7 @@ def text_of(payload: bytes) -> str:
         return payload.hex()
 
 
-def count_records(run: Run | Finished) -> int:
+def count_records(run: RunState | Finished) -> int:
     """Return how many records a run has."""
     return sum(len(turn) for turn in records_of(run))
 
@@ -452,7 +452,7 @@ __all__ = [
     "JournalEntry",
     "PendingOperation",
     "RunInfo",
-    "RunRow",
+    "RunListRow",
     "RunStatus",
     "count_records",
     "describe",

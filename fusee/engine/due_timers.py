@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.program import Arrival
-from fusee.engine.run_state import Run
+from fusee.engine.program import OpResult
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION
 from fusee.engine.turns import GRACE_POSITION, close
 from fusee.record.kinds import OpKind, Outcome
@@ -40,7 +40,7 @@ def fire_timers(core: Core, timers_max: int) -> None:
         core.waking.go_on()
 
 
-def _fired(core: Core, run: Run, position: int) -> None:
+def _fired(core: Core, run: RunState, position: int) -> None:
     program = run.program
     assert program is not None, "only code in memory has timers of its own"
     op = program.pending.get(position)
@@ -54,5 +54,5 @@ def _fired(core: Core, run: Run, position: int) -> None:
         core.gate.when(run.last_ticket, core.start, (run, op))
     else:
         outcome = Outcome.TIMED_OUT if op.kind is OpKind.WAIT else Outcome.VALUE
-        run.inbox.append(Arrival(position, outcome))
+        run.inbox.append(OpResult(position, outcome))
         core.queue(run)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from fusee.engine.describe import RunRow
+from fusee.engine.describe import RunListRow
 
 PAGE_RUNS = 100
 """How many runs a list asks for at a time."""
@@ -17,7 +17,7 @@ NO_CODE = "no-code"
 """Why a run is held whose workflow is not registered in its version."""
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class ListRequest(msgspec.Struct, frozen=True):
     """One page of a list; `cursor` says behind which row it begins.
 
     `keys` are attributes that whoever asks has declared, with their kinds: no run need have them.
@@ -29,10 +29,10 @@ class Wanted(msgspec.Struct, frozen=True):
     keys: dict[str, int] = {}
 
 
-class Found(msgspec.Struct, frozen=True):
+class RunPage(msgspec.Struct, frozen=True):
     """The page, and the cursor with which the list goes on; None where it ends."""
 
-    rows: list[RunRow]
+    rows: list[RunListRow]
     cursor: str | None = None
 
 

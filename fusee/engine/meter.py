@@ -33,10 +33,10 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.base.measurements import Histogram, Measurements, WorkflowMeasurements
     from fusee.engine.gate import Gate
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
-    Appended = tuple[Ticket, Run, Sequence[AnyRecord]]
+    Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]
 
 SAMPLES_MAX = 8
 """How many appends, and how many step functions, are timed after each `count_committed`."""
@@ -70,7 +70,7 @@ class Meter:
         self._gate = gate
         self._monotonic_ns = monotonic_ns
         self._appended: list[Appended] = []
-        self._not_steps: dict[Run, set[int]] = {}
+        self._not_steps: dict[RunState, set[int]] = {}
         """Positions of sleeps and messages whose `Completed` is to come: it looks like a step's."""
 
     def count_committed(self) -> None:
@@ -89,7 +89,7 @@ class Meter:
         self._appended.clear()
         self._not_steps.clear()
 
-    def timer_fired(self, run: Run, position: int, late_us: int) -> None:
+    def timer_fired(self, run: RunState, position: int, late_us: int) -> None:
         """A timer of a run is about to fire."""
         self.measurements.timer_lateness.observe(late_us / 1e6)
         op = None if run.program is None else run.program.pending.get(position)
@@ -101,7 +101,7 @@ class Meter:
         self.step_samples_left -= 1
         return self._monotonic_ns()
 
-    def end_step_sample(self, run: Run, began_ns: int) -> None:
+    def end_step_sample(self, run: RunState, began_ns: int) -> None:
         """A step function that was timed has returned, raised or timed out."""
         counters = self.measurements.of_workflow(run.facts().workflow)
         counters.step_duration.observe((self._monotonic_ns() - began_ns) / 1e9)
@@ -125,7 +125,9 @@ class Meter:
                     continue
                 self._count_record(counters, run, record)
 
-    def _count_record(self, counters: WorkflowMeasurements, run: Run, record: AnyRecord) -> None:
+    def _count_record(
+        self, counters: WorkflowMeasurements, run: RunState, record: AnyRecord
+    ) -> None:
         if type(record) is Started:
             counters.runs_started += 1
         elif type(record) is Closed:
@@ -140,7 +142,7 @@ class Meter:
             counters.steps_completed += record.outcome == Outcome.VALUE
             counters.steps_failed += record.outcome == Outcome.FAILURE
 
-    def _take_not_step(self, run: Run, position: int) -> bool:
+    def _take_not_step(self, run: RunState, position: int) -> bool:
         positions = self._not_steps.get(run)
         if positions is None or position not in positions:
             return False

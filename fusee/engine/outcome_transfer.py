@@ -17,8 +17,8 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
 from fusee.engine.ops.step import has_arrived, record_unseen, step_failed
-from fusee.engine.program import Arrival
-from fusee.engine.run_state import Run
+from fusee.engine.program import OpResult
+from fusee.engine.run_state import RunState
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import DELETES, decode_group, decode_records
@@ -31,14 +31,14 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import AtomicGroup
     from fusee.engine.core import Core
 
-AttemptResult = Arrival | Completed | AttemptFailed
+AttemptResult = OpResult | Completed | AttemptFailed
 """How an attempt ended, after the retry policy: the outcome of its step, or a retry."""
-Uncommitted = dict[Run, list[AttemptResult]]
+Uncommitted = dict[RunState, list[AttemptResult]]
 
 _STEP_CANCELLED = name_of_class(StepCancelled)
 
 
-def pending_attempts(run: Run, positions: Collection[int]) -> dict[int, StepAttempt]:
+def pending_attempts(run: RunState, positions: Collection[int]) -> dict[int, StepAttempt]:
     """Return the current attempt of each of these positions that is a step without an outcome.
 
     The answer comes from the journal alone, so the run's code need not be in memory.
@@ -92,27 +92,27 @@ def collect_uncommitted(core: Core, undecided: Sequence[AtomicGroup]) -> Uncommi
 
 def _in_records(
     core: Core, undecided: Sequence[AtomicGroup]
-) -> Iterator[tuple[Run, AttemptResult]]:
+) -> Iterator[tuple[RunState, AttemptResult]]:
     for atomic in undecided:
         for _, encoded in atomic:
             group = decode_group(encoded)
             if group.marks & DELETES:
                 continue
             run = core.table.find(group.workflow_id, group.ordinal)
-            assert isinstance(run, Run), "a run stays whole until its end is committed"
+            assert isinstance(run, RunState), "a run stays whole until its end is committed"
             for record in decode_records(bytes(group.records)):
                 if isinstance(record, Completed | AttemptFailed):
                     yield run, record
 
 
-def _in_inboxes(core: Core) -> Iterator[tuple[Run, AttemptResult]]:
+def _in_inboxes(core: Core) -> Iterator[tuple[RunState, AttemptResult]]:
     for run in dict.fromkeys(core.ready):  # A run with something in its inbox is ready.
         for item in run.inbox:
-            if isinstance(item, Arrival) and not item.recorded:
+            if isinstance(item, OpResult) and not item.recorded:
                 yield run, item
 
 
-def _was_interrupted(run: Run, result: AttemptResult) -> bool:
+def _was_interrupted(run: RunState, result: AttemptResult) -> bool:
     if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:
         return True
     if isinstance(result, AttemptFailed) or result.outcome != Outcome.FAILURE:
@@ -150,7 +150,7 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
             run = core.table.find(workflow_id, ordinal)
         except RunStoreDamaged:
             continue  # It is reported when the run itself is woken or asked for.
-        if not isinstance(run, Run) or not run.is_open:
+        if not isinstance(run, RunState) or not run.is_open:
             continue
         pending = pending_attempts(run, [outcome.step.position for outcome in offered])
         for outcome in offered:
@@ -164,7 +164,7 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
                 _record(core, run, outcome)
 
 
-def _is_awaited(run: Run, position: int) -> bool:
+def _is_awaited(run: RunState, position: int) -> bool:
     """Whether memory agrees with the journal that the step has no outcome (J-10)."""
     if has_arrived(run, position):
         return False
@@ -173,7 +173,7 @@ def _is_awaited(run: Run, position: int) -> bool:
     return program is None or program.machine.replaying or position in program.pending
 
 
-def _record(core: Core, run: Run, outcome: StepOutcome) -> None:
+def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
     """Record an outcome as if this engine's own function had brought it, and stop that function."""
     position, attempt = outcome.step.position, outcome.step.attempt
     own_copy = run.in_flight.pop(position, None)
@@ -184,7 +184,7 @@ def _record(core: Core, run: Run, outcome: StepOutcome) -> None:
     core.disarm_timer(run, position)
     if outcome.retry is None:
         kind = Outcome.FAILURE if outcome.is_failure else Outcome.VALUE
-        record_unseen(core, run, Arrival(position, kind, outcome.payload, attempt=attempt))
+        record_unseen(core, run, OpResult(position, kind, outcome.payload, attempt=attempt))
     else:
         now_us = core.log.now_us()
         due_us = min(now_us + outcome.retry.delay_us, LATEST_US)

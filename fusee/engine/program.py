@@ -13,7 +13,7 @@ import msgspec
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sized
 
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import Called
     from fusee.record.kinds import OpKind, Outcome, Started, Status
@@ -26,7 +26,7 @@ class Undecoded:
 UNDECODED = Undecoded()
 
 
-class Arrival(msgspec.Struct, gc=False):
+class OpResult(msgspec.Struct, gc=False):
     """An outcome on its way to the code. `recorded` means that the journal has it already."""
 
     position: int
@@ -40,7 +40,7 @@ class Arrival(msgspec.Struct, gc=False):
     """Bytes by which it counts as pressure while it waits; see `CommitLog.weigh`."""
 
 
-class Ending(msgspec.Struct, frozen=True):
+class RunOutcome(msgspec.Struct, frozen=True):
     """How the code of a run ended."""
 
     status: Status
@@ -99,7 +99,7 @@ class Program(Protocol):
     """The loaded code of one run."""
 
     machine: Machine
-    ending: Ending | None
+    ending: RunOutcome | None
     continued_at: str | None
     """Where the code has called `continue_as_new`, None as long as it has not."""
     pending: dict[int, Any]
@@ -128,7 +128,7 @@ class Program(Protocol):
         """Run the code from its first line until it waits for something."""
         ...
 
-    def deliver(self, arrival: Arrival) -> None:
+    def deliver(self, arrival: OpResult) -> None:
         """Hand over one outcome and run the code until it waits again."""
         ...
 
@@ -156,7 +156,7 @@ class Program(Protocol):
 class Steps(Protocol):
     """Runs step functions. Every start ends in one call of `Core.step_done` or `step_failed`."""
 
-    def start(self, run: Run, op: PendingOp, attempt: int, first_started_us: int) -> object:
+    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
         """Start one attempt; return its token, by which late results are told apart."""
         ...
 

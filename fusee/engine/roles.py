@@ -18,13 +18,13 @@ from fusee.engine.commit_log import Leading
 from fusee.engine.ops.step import keep_arrived
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.projection.undo import take_back
-from fusee.engine.residency.resume import Returning
-from fusee.engine.residency.takeover import Waking
-from fusee.engine.run_state import Run
+from fusee.engine.residency.resume import ActiveRunLoader
+from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
 
 if TYPE_CHECKING:
-    from fusee.engine.commit_log import Following, GroupLog
+    from fusee.engine.commit_log import Following, GroupCommitLog
     from fusee.engine.core import Core
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
@@ -43,7 +43,7 @@ DUES_READ_MAX = 200
 class Roles:
     """Binds an engine to a log that others may lead. It begins as a follower."""
 
-    def __init__(self, core: Core, log: GroupLog, fold: Recovery) -> None:
+    def __init__(self, core: Core, log: GroupCommitLog, fold: Recovery) -> None:
         assert fold.table is core.table, "what is folded is what the engine knows"
         assert fold.dues is not None, "who may lead knows what is due"
         self.leads = False
@@ -133,7 +133,7 @@ class Roles:
         """Go on from the store of another replica: this one was behind all logs (C-13)."""
         assert not self.leads, "who leads has no need of it"
         self._core.table.begin_anew(index)
-        self._core.returning = Returning(self._core)
+        self._core.returning = ActiveRunLoader(self._core)
         self._fold.op = self._taken_op = index.applied_op
         self._dues.begin(())
 
@@ -165,7 +165,7 @@ class Roles:
         self.leads = True
         core.gate.begin_reign(self._log.committed)
         core.draining = False
-        core.waking = Waking(core, dues)
+        core.waking = TakeoverReplay(core, dues)
         core.parking.begin()
         dues.end()
         core.waking.go_on()
@@ -183,7 +183,7 @@ class Roles:
             core.meter.end_reign()
         undecided = self._log.take_undecided()
         uncommitted = collect_uncommitted(core, undecided)
-        in_memory = [run for run in core.table.in_memory() if isinstance(run, Run)]
+        in_memory = [run for run in core.table.in_memory() if isinstance(run, RunState)]
         for run in [*in_memory, *core.ready]:  # Copies that are only asked are in no table.
             _leave_memory(core, run)
         core.table.awaited.clear()
@@ -198,7 +198,7 @@ class Roles:
         return transferable(uncommitted)
 
 
-def _leave_memory(core: Core, run: Run) -> None:
+def _leave_memory(core: Core, run: RunState) -> None:
     """Leave of a run what its committed records say, and nothing that rests on this reign."""
     run.timers.clear()
     core.detach(run)

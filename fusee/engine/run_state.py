@@ -29,7 +29,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.engine.program import Arrival, PendingOp, Program, Wait
+    from fusee.engine.program import OpResult, PendingOp, Program, Wait
     from fusee.record.kinds import AttemptFailed
 
 
@@ -165,7 +165,7 @@ class Signals(msgspec.Struct, eq=False):
         return None
 
 
-class Run:
+class RunState:
     """One run in memory. `groups` are its encoded records, one item a turn."""
 
     __slots__ = (
@@ -223,7 +223,7 @@ class Run:
         self.queued = False
         self.viewing = False
         self.finishing = False
-        self.inbox: deque[Arrival | str] = deque()
+        self.inbox: deque[OpResult | str] = deque()
         self.signals: Signals | None = None
         self.in_flight: dict[int, object] = {}
         self.interrupted: set[tuple[int, int]] | None = None
@@ -231,7 +231,7 @@ class Run:
         self.attempts: dict[int, AttemptFailed] = {}
         self.timers: dict[int, TimerKey] = {}
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []
-        self.outbox: list[tuple[int, Run, SignalReceived]] = []
+        self.outbox: list[tuple[int, RunState, SignalReceived]] = []
         """What the present turn sends: position of the message, receiver, its record."""
         self.blocked_turns = 0
         """How many turns of this life kept the application's loop too long."""
@@ -293,7 +293,7 @@ class Run:
         return self.ordinal if continues is None else continues.first
 
 
-def records_of(run: Run | Finished) -> list[list[AnyRecord]]:
+def records_of(run: RunState | Finished) -> list[list[AnyRecord]]:
     """Return all records of a run, turn by turn."""
     if isinstance(run, Finished):
         return decode_journal(run.journal)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import shard_of
 from fusee.base.ids import Ordinal, ShardId
 from fusee.engine.run_index import NothingStored
-from fusee.engine.run_state import Finished, Run
+from fusee.engine.run_state import Finished, RunState
 from fusee.engine.timers import PARKED_POSITION, TimerKey
 from fusee.record.group import encode_journal, split_journal
 from fusee.record.kinds import Status
@@ -58,14 +58,14 @@ class RunTable:
         self.shard_count = shard_count
         self.index: RunIndex = index or NothingStored()
         self.open_count = self.index.open_count
-        self.on_recalled: Callable[[Run], None] = _nobody_follows
+        self.on_recalled: Callable[[RunState], None] = _nobody_follows
         """Is told of open runs that come back from the store."""
-        self.on_released: Callable[[Run], None] = _nobody_follows
+        self.on_released: Callable[[RunState], None] = _nobody_follows
         """And of those that leave memory for it."""
-        self.awaited: dict[tuple[str, int], list[Callable[[Run], None]]] = {}
+        self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Who is to be told of the end of an open run, whether that is in memory or not."""
-        self._latest: dict[str, Run | Finished] = {}
-        self._older: dict[tuple[str, int], Run | Finished] = {}
+        self._latest: dict[str, RunState | Finished] = {}
+        self._older: dict[tuple[str, int], RunState | Finished] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
         """By ID and request, the older runs that it began or that continue those, oldest first.
         All of them, since any may be deleted."""
@@ -91,7 +91,7 @@ class RunTable:
 
     # ------------------------------------------------------------ finding
 
-    def latest(self, workflow_id: str) -> Run | Finished | None:
+    def latest(self, workflow_id: str) -> RunState | Finished | None:
         """Return the newest run of an ID, None when the ID was never used or that run is gone."""
         found = self._latest.get(workflow_id)
         if found is not None or workflow_id == self._absent[0]:
@@ -110,11 +110,11 @@ class RunTable:
         latest = self.latest(workflow_id)
         return self._absent[1] if latest is None else latest.ordinal
 
-    def remembered(self, workflow_id: str) -> Run | Finished | None:
+    def remembered(self, workflow_id: str) -> RunState | Finished | None:
         """Return the newest run of an ID if it is in memory."""
         return self._latest.get(workflow_id)
 
-    def find(self, workflow_id: str, ordinal: int | None = None) -> Run | Finished | None:
+    def find(self, workflow_id: str, ordinal: int | None = None) -> RunState | Finished | None:
         """Return one run of an ID, the newest when no ordinal is given."""
         if ordinal is None:
             return self.latest(workflow_id)
@@ -137,7 +137,7 @@ class RunTable:
         """Return the newest of an ID's runs that are so, 0 if none."""
         return max(self._gone.get(workflow_id, ()), default=0)
 
-    def follow(self, workflow_id: str, ordinal: int | None) -> Run | Finished | None:
+    def follow(self, workflow_id: str, ordinal: int | None) -> RunState | Finished | None:
         """Return the run that a handle leads to: of those that continue one, the newest (CN-4)."""
         found = self.find(workflow_id, ordinal)
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
@@ -145,7 +145,7 @@ class RunTable:
         newest = self.newest_of_chain(workflow_id, ordinal)
         return None if newest is None or newest.closed_status is Status.CONTINUED else newest
 
-    def newest_of_chain(self, workflow_id: str, ordinal: int) -> Run | Finished | None:
+    def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | Finished | None:
         """Return the newest that is kept of a run and those that continue it."""
         # By halving, from the newest one on: a later run never begins its chain earlier.
         low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
@@ -159,7 +159,7 @@ class RunTable:
             middle = (low + high) // 2
         return newest
 
-    def _newest_of(self, workflow_id: str, first: int, last: int) -> Run | Finished | None:
+    def _newest_of(self, workflow_id: str, first: int, last: int) -> RunState | Finished | None:
         """Return the newest run between two ordinals that is kept."""
         while last >= first:
             found = self.find(workflow_id, last)
@@ -173,19 +173,19 @@ class RunTable:
         older = [one for of, one in self._older if of == workflow_id and one < ordinal]
         return max([self.index.kept_ordinal(workflow_id, ordinal - 1), *older])
 
-    def waiting_for(self, key: TimerKey) -> Run | None:
+    def waiting_for(self, key: TimerKey) -> RunState | None:
         """Return the run of a timer, unless it has another one there by now, or none."""
         run = self.find(key.workflow_id, key.ordinal)
-        return run if isinstance(run, Run) and run.timers.get(key.position) == key else None
+        return run if isinstance(run, RunState) and run.timers.get(key.position) == key else None
 
-    def open_run(self, workflow_id: str, ordinal: int) -> Run:
+    def open_run(self, workflow_id: str, ordinal: int) -> RunState:
         """Return the open run that a recovered group belongs to. Raises `DamagedTable`."""
         run = self._latest.get(workflow_id) or self.latest(workflow_id)
-        if type(run) is not Run or run.ordinal != ordinal or run.closed_status is not None:
+        if type(run) is not RunState or run.ordinal != ordinal or run.closed_status is not None:
             raise DamagedTable(f"records of {workflow_id}/{ordinal}, which is not open")
         return run
 
-    def of_request(self, workflow_id: str, request_id: bytes) -> Run | Finished | None:
+    def of_request(self, workflow_id: str, request_id: bytes) -> RunState | Finished | None:
         """Return the run of an ID that a request began, however many runs came after it."""
         latest = self.latest(workflow_id)
         if latest is None:
@@ -200,7 +200,7 @@ class RunTable:
             return None if known is None else self.find(workflow_id, known)
         return self._older[workflow_id, next(reversed(chain))]
 
-    def _recall(self, stored: StoredRun) -> Run | Finished:
+    def _recall(self, stored: StoredRun) -> RunState | Finished:
         """Return a stored run. An open one is in memory from now on: it may change."""
         ordinal = Ordinal(stored.ordinal)
         if stored.closed_status is not None:
@@ -208,7 +208,7 @@ class RunTable:
                 stored.workflow_id, ordinal, stored.workflow, stored.closed_status, stored.journal
             )
         shard = ShardId(shard_of(stored.workflow_id, self.shard_count))
-        run = Run(stored.workflow_id, ordinal, shard, None)
+        run = RunState(stored.workflow_id, ordinal, shard, None)
         run.groups.extend(split_journal(stored.journal))
         run.read_parked()
         if run.is_parked and (due_us := run.parked().due_us):
@@ -220,16 +220,16 @@ class RunTable:
 
     # ------------------------------------------------------------ going through them
 
-    def in_memory(self) -> Iterator[Run | Finished]:
+    def in_memory(self) -> Iterator[RunState | Finished]:
         """Iterate over the runs in memory, in order of first use of their ID."""
         yield from self._latest.values()
         yield from self._older.values()
 
-    def open_runs(self) -> list[Run]:
+    def open_runs(self) -> list[RunState]:
         """Return the open runs that are in memory, in order of first use of their ID."""
-        return [r for r in self._latest.values() if isinstance(r, Run) and r.is_open]
+        return [r for r in self._latest.values() if isinstance(r, RunState) and r.is_open]
 
-    def all(self) -> Iterator[Run | Finished]:
+    def all(self) -> Iterator[RunState | Finished]:
         """Iterate over every run there is: stored ones as copies, then those in memory."""
         in_memory = list(self.in_memory())
         known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
@@ -244,37 +244,37 @@ class RunTable:
 
     # ------------------------------------------------------------ changes
 
-    def add(self, workflow_id: str, started: Started | None) -> Run:
+    def add(self, workflow_id: str, started: Started | None) -> RunState:
         """Begin the next run of an ID; the one before it must have closed."""
         before = None if workflow_id == self._absent[0] else self.latest(workflow_id)
         if before is None:
             ordinal = self._absent[1] + 1
         else:
-            assert not (isinstance(before, Run) and before.is_open), "two open runs of one ID"
+            assert not (isinstance(before, RunState) and before.is_open), "two open runs of one ID"
             ordinal = before.ordinal + 1
             if self._latest.get(workflow_id) is before:
                 self._older[workflow_id, before.ordinal] = before
                 chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
                 chain[before.ordinal] = None
         shard = ShardId(shard_of(workflow_id, self.shard_count))
-        run = self._latest[workflow_id] = Run(workflow_id, Ordinal(ordinal), shard, started)
+        run = self._latest[workflow_id] = RunState(workflow_id, Ordinal(ordinal), shard, started)
         self._absent = "", 0
         self.open_count += 1
         return run
 
-    def close(self, run: Run, status: Status) -> None:
-        """Note that a run has ended; it stays a `Run` until its end is committed."""
+    def close(self, run: RunState, status: Status) -> None:
+        """Note that a run has ended; it stays a `RunState` until its end is committed."""
         assert run.closed_status is None
         run.closed_status = status
         self.open_count -= 1
 
-    def take_back_end(self, run: Run) -> None:
+    def take_back_end(self, run: RunState) -> None:
         """The end of a run was not decided: it is open again."""
         assert run.closed_status is not None
         run.closed_status = None
         self.open_count += 1
 
-    def take_back_start(self, run: Run) -> None:
+    def take_back_start(self, run: RunState) -> None:
         """The start of a run was not decided: its ordinal and its request are free again."""
         workflow_id = run.workflow_id
         assert run.is_open
@@ -287,7 +287,7 @@ class RunTable:
         self._latest[workflow_id] = before
         self._forget_request(before)
 
-    def compact(self, run: Run, op: int) -> Finished:
+    def compact(self, run: RunState, op: int) -> Finished:
         """Replace a closed run by its compact row: no coroutine, loop or context survives.
 
         `op` is a batch at or behind which its end was committed: once the store has applied that,
@@ -323,7 +323,7 @@ class RunTable:
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
 
-    def stop_waiting(self, key: tuple[str, int], waiter: Callable[[Run], None]) -> None:
+    def stop_waiting(self, key: tuple[str, int], waiter: Callable[[RunState], None]) -> None:
         """Take a waiter out of `awaited`, if it is still there."""
         waiters = self.awaited.get(key, [])
         if waiter in waiters:
@@ -345,13 +345,13 @@ class RunTable:
             if not gone:
                 self._gone.pop(workflow_id, None)
 
-    def _let_go(self, run: Run | Finished) -> None:
+    def _let_go(self, run: RunState | Finished) -> None:
         if self._latest.get(run.workflow_id) is run:
             del self._latest[run.workflow_id]
         elif self._older.pop((run.workflow_id, run.ordinal), None) is not None:
             self._forget_request(run)
 
-    def release(self, run: Run) -> None:
+    def release(self, run: RunState) -> None:
         """Let go of a parked run that the store has as it is (RS-2)."""
         assert run.is_parked, "an open run that is awake stays in memory"
         assert run.parked_op <= self.index.applied_op, "the store has its last group"
@@ -359,7 +359,7 @@ class RunTable:
         del self._latest[run.workflow_id]
         self.on_released(run)
 
-    def _forget_request(self, run: Run | Finished) -> None:
+    def _forget_request(self, run: RunState | Finished) -> None:
         """A run is no longer among the older ones in memory."""
         request = run.workflow_id, run.facts().request_id
         chain = self._requests[request]
@@ -368,10 +368,10 @@ class RunTable:
             del self._requests[request]
 
 
-def _nobody_follows(run: Run) -> None:
+def _nobody_follows(run: RunState) -> None:
     """Due times are kept by who may have to lead at once."""
 
 
-def _copy(stored: StoredRun, shard_count: int) -> Run | Finished:
+def _copy(stored: StoredRun, shard_count: int) -> RunState | Finished:
     """Return a stored run that no table knows: to be looked at."""
     return RunTable(shard_count)._recall(stored)

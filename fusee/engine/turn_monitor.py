@@ -15,12 +15,12 @@ from fusee.engine.run_state import Held
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
 
 BLOCKED_LOOP = "blocked-loop"
 
 
-class TurnWatch:
+class TurnMonitor:
     """The turn under way, and what was found about turns."""
 
     __slots__ = ("_seen", "_seen_ns", "blocked", "number", "run")
@@ -28,16 +28,16 @@ class TurnWatch:
     def __init__(self) -> None:
         self.number = 0
         """Counts turns, so that two of one run are told apart."""
-        self.run: Run | None = None
+        self.run: RunState | None = None
         """Whose turn it is, None between iterations."""
-        self.blocked: deque[tuple[Run, str]] = deque()
+        self.blocked: deque[tuple[RunState, str]] = deque()
         """Runs whose turn took too long and where in the code, for the owner to read."""
         self._seen = 0
         self._seen_ns = 0
 
     # ------------------------------------------------------------ beside the owner
 
-    def look(self, now_ns: int) -> tuple[Run, int] | None:
+    def look(self, now_ns: int) -> tuple[RunState, int] | None:
         """Return whose turn is under way and for how long at least; None when it is nobody's.
 
         The owner may go on between any two lines here. It counts before it names the run, so
@@ -64,7 +64,7 @@ def note_blocked(core: Core) -> None:
             core.hold(run, Held(BLOCKED_LOOP, _text(run, where)))
 
 
-def _text(run: Run, where: str) -> str:
+def _text(run: RunState, where: str) -> str:
     at = f", the last time at {where}" if where else ""
     return (
         f"the code blocked the event loop in {run.blocked_turns} of its turns{at}\n"

@@ -18,8 +18,8 @@ from fusee.engine.commands import messages
 from fusee.engine.core import WARNING
 from fusee.engine.ops import continue_as_new, step
 from fusee.engine.ops.wait import signal_arrival
-from fusee.engine.program import Arrival
-from fusee.engine.run_state import Held, Run, Signals, records_of
+from fusee.engine.program import OpResult
+from fusee.engine.run_state import Held, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
 from fusee.engine.turn_monitor import note_blocked
 from fusee.journal.history import DamagedJournal, build_history
@@ -92,7 +92,7 @@ def run_turns(core: Core, turns_max: int, after_turn: Callable[[], None] | None 
     return turns
 
 
-def _load(core: Core, run: Run) -> None:
+def _load(core: Core, run: RunState) -> None:
     """Bring the code of a run into memory: its first turn, live or replayed."""
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
@@ -135,7 +135,7 @@ def _load(core: Core, run: Run) -> None:
     _after_turn(core, run, loaded)
 
 
-def _replay_one(core: Core, run: Run, program: Program) -> None:
+def _replay_one(core: Core, run: RunState, program: Program) -> None:
     """Hand over the next recorded outcome."""
     record = program.machine.next_delivery()
     assert record is not None, "a replay without outcomes has gone live"
@@ -146,7 +146,7 @@ def _replay_one(core: Core, run: Run, program: Program) -> None:
     if record.outcome == Outcome.SIGNAL:
         payload = run.signals.received[record.number].payload
     program.deliver(
-        Arrival(
+        OpResult(
             record.position,
             Outcome(record.outcome),
             payload,
@@ -158,7 +158,7 @@ def _replay_one(core: Core, run: Run, program: Program) -> None:
     _after_turn(core, run, program)
 
 
-def _deliver(core: Core, run: Run, program: Program) -> None:
+def _deliver(core: Core, run: RunState, program: Program) -> None:
     """Hand over the next outcome that arrived, recording that the code sees it now."""
     item = run.inbox.popleft()
     if not isinstance(item, str):
@@ -199,7 +199,7 @@ def _deliver(core: Core, run: Run, program: Program) -> None:
     _after_turn(core, run, program)
 
 
-def _after_turn(core: Core, run: Run, program: Program) -> None:
+def _after_turn(core: Core, run: RunState, program: Program) -> None:
     """The code waits again: compare with the journal, or record what the turn did."""
     machine = program.machine
     history = machine.history
@@ -221,7 +221,7 @@ def _after_turn(core: Core, run: Run, program: Program) -> None:
     _record_turn(core, run, program)
 
 
-def _record_turn(core: Core, run: Run, program: Program) -> None:
+def _record_turn(core: Core, run: RunState, program: Program) -> None:
     """Append the turn as one group, then set in motion what it called."""
     machine = program.machine
     records = machine.out
@@ -251,7 +251,7 @@ def _record_turn(core: Core, run: Run, program: Program) -> None:
         messages.answer_queries(core, run)
 
 
-def _check_replay(core: Core, run: Run, program: Program, history: History) -> None:
+def _check_replay(core: Core, run: RunState, program: Program, history: History) -> None:
     """After a replayed turn: still the same code? And if the history is used up, go live."""
     machine = program.machine
     upcoming = history.deliveries[0] if history.deliveries else None
@@ -267,7 +267,7 @@ def _check_replay(core: Core, run: Run, program: Program, history: History) -> N
         _go_live(run, program, history)
 
 
-def _go_live(run: Run, program: Program, history: History) -> None:
+def _go_live(run: RunState, program: Program, history: History) -> None:
     """The history is used up: what arrived unseen comes next, and nothing waits for it again.
 
     An operation has one outcome (rule J-10): a timer that was recorded as fired must not fire
@@ -277,7 +277,7 @@ def _go_live(run: Run, program: Program, history: History) -> None:
     program.called = list(program.pending.values())
     for record in history.undelivered.values():
         run.inbox.append(
-            Arrival(
+            OpResult(
                 record.position,
                 Outcome(record.outcome),
                 record.payload,
@@ -286,19 +286,19 @@ def _go_live(run: Run, program: Program, history: History) -> None:
                 recorded=True,
             )
         )
-    arrived = {item.position for item in run.inbox if type(item) is Arrival}
+    arrived = {item.position for item in run.inbox if type(item) is OpResult}
     if arrived:
         program.called = [op for op in program.called if op.position not in arrived]
 
 
-def _finish_view(core: Core, run: Run, program: Program) -> None:
+def _finish_view(core: Core, run: RunState, program: Program) -> None:
     """A closed run was replayed only to be asked something."""
     messages.answer_queries(core, run)
     run.viewing = False
     core.unload(run)
 
 
-def _may_close(core: Core, run: Run, program: Program) -> bool:
+def _may_close(core: Core, run: RunState, program: Program) -> bool:
     """Whether nothing that has effects is still under way; else wait for it, bounded."""
     effects = [op for op in program.pending.values() if _has_effects(op)]
     if not effects:
@@ -319,7 +319,7 @@ def _has_effects(op: PendingOp) -> bool:
     return op.kind is OpKind.STEP and not op.read_only
 
 
-def close(core: Core, run: Run, program: Program) -> None:
+def close(core: Core, run: RunState, program: Program) -> None:
     """The run ends: its last group, then everything that waited for the end."""
     ending = program.ending
     assert ending is not None
@@ -337,7 +337,7 @@ def close(core: Core, run: Run, program: Program) -> None:
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
-        continue_as_new.go_on(core, run, ending.next_start(), ending.unseen)
+        continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_said())
     if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
@@ -345,14 +345,14 @@ def close(core: Core, run: Run, program: Program) -> None:
     closed(core, run)
 
 
-def _warn_of_abandoned(core: Core, run: Run, program: Program) -> None:
+def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
     names = [f"'{op.name}'" for op in program.pending.values() if _has_effects(op)]
     if names:
         text = f"{run.key} ended while steps still ran; abandoned: {', '.join(names)}"
         program.said.append((WARNING, text))
 
 
-def closed(core: Core, run: Run) -> None:
+def closed(core: Core, run: RunState) -> None:
     """The last group of a run is appended: free its code, tell who waits once it survives."""
     assert run.closed_status is not None, "the table knows of the end first"
     core.unload(run)

@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Iterable
 
-    from fusee.engine.program import Arrival
-    from fusee.engine.run_state import Run
+    from fusee.engine.program import OpResult
+    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AttemptFailed
     from fusee.sdk.op import StepOp
 
@@ -48,12 +48,12 @@ class Attempt(ObservedStep):
     cancel_requested = False
     timed_since_ns: int | None = None
     """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
-    forward: Callable[[Arrival | AttemptFailed], None] | None = None
+    forward: Callable[[OpResult | AttemptFailed], None] | None = None
     """Set when the primary is deposed while the function runs: takes its result instead (LD-6)."""
     timer: asyncio.TimerHandle | None = None
     task: asyncio.Task[None] | None = None
 
-    def __init__(self, run: Run, op: StepOp[Any], number: int, first_us: int) -> None:
+    def __init__(self, run: RunState, op: StepOp[Any], number: int, first_us: int) -> None:
         self.run = run
         self.op = op
         self.attempt = number

@@ -28,7 +28,7 @@ enter = _enter_task
 leave = _leave_task
 
 
-class Shell:
+class EagerTask:
     """A spare task of the application's loop."""
 
     __slots__ = ("_awaited", "_context", "_coroutine", "_on_end", "_used", "task")

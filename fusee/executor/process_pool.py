@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.executor import worker as step_worker
 from fusee.executor.attempt import MayNotAct
-from fusee.executor.worker import MAIN_ALIAS, NUMBER_BYTES, Call, Load, Reply
+from fusee.executor.worker import MAIN_ALIAS, NUMBER_BYTES, Load, WorkerCall, WorkerReply
 from fusee.io.host import fork
 from fusee.io.host.thread_pool import StepThreads
 from fusee.io.host.wakeup import wake_loop
@@ -61,11 +61,11 @@ class Worker:
         self.is_alive = True
         """False once the process was killed or found dead: it must not get another request."""
 
-    def request(self, message: Load | Call) -> Reply:
+    def request(self, message: Load | WorkerCall) -> WorkerReply:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
         try:
             step_worker.send(self._requests, message)
-            reply: Reply = pickle.load(self._replies)
+            reply: WorkerReply = pickle.load(self._replies)
         except (OSError, EOFError, ValueError, pickle.UnpicklingError):
             self.close()
             raise ChildProcessError(f"the worker process {self._how_it_ended()}") from None
@@ -153,7 +153,7 @@ class _Job:
         self.was_killed = False
 
 
-class StepProcesses:
+class ProcessPool:
     """Runs attempts in worker processes. Use it on the application's loop."""
 
     def __init__(
@@ -225,7 +225,7 @@ class StepProcesses:
         if job.worker is not None:
             job.worker.kill()
 
-    def _loaded(self, job: _Job, reply: Reply | None, error: BaseException | None) -> None:
+    def _loaded(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
         if reply is None or reply.failure or job.attempt.is_stop_requested:
             self._ended(job, reply, error)
             return
@@ -236,7 +236,7 @@ class StepProcesses:
             job.on_start()
         self._threads.submit(partial(self._call, job), Context(), partial(self._ended, job))
 
-    def _ended(self, job: _Job, reply: Reply | None, error: BaseException | None) -> None:
+    def _ended(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
         attempt, worker = job.attempt, job.worker
         del self._jobs[attempt]
         if job.kill_timer is not None:
@@ -259,7 +259,7 @@ class StepProcesses:
 
     # ------------------------------------------------------------ in the threads
 
-    def _load(self, job: _Job) -> Reply:
+    def _load(self, job: _Job) -> WorkerReply:
         load = job.attempt.call(partial(_load_request, job.attempt.op.spec.fn))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
@@ -269,12 +269,14 @@ class StepProcesses:
             worker.close()
         return worker.request(load)
 
-    def _call(self, job: _Job) -> Reply:
+    def _call(self, job: _Job) -> WorkerReply:
         attempt, worker = job.attempt, job.worker
         assert worker is not None, "it has loaded the function"
         if not self._may_call(attempt):
             raise MayNotAct
-        return worker.request(Call(worker.calls, attempt.key, attempt.attempt, attempt.deadline))
+        return worker.request(
+            WorkerCall(worker.calls, attempt.key, attempt.attempt, attempt.deadline)
+        )
 
 
 def _usable_cpus() -> int:
@@ -297,7 +299,7 @@ def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) ->
     return Load(call, sys.argv, main_module, getattr(main, "__file__", None))
 
 
-def _read(reply: Reply) -> tuple[Any, BaseException | None]:
+def _read(reply: WorkerReply) -> tuple[Any, BaseException | None]:
     """Return what the function returned, or what it raised."""
     if reply.failure:
         return None, decode_failure(reply.failure)

@@ -12,7 +12,7 @@ from fusee.base.errors import EngineStopped, RetriesExhausted
 from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.engine.program import Arrival
+from fusee.engine.program import OpResult
 from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import AttemptFailed, Outcome
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 def failed_attempt(
     op: StepOp[Any], attempt: int, first_us: int, error: BaseException, now_us: int, random: Random
-) -> AttemptFailed | Arrival:
+) -> AttemptFailed | OpResult:
     """Decide what follows the failed attempt number `attempt`."""
     elapsed_s = max(0, now_us - first_us) / 1e6
     try:
@@ -66,7 +66,7 @@ def comes_of_the_end(error: BaseException | None) -> bool:
     return False
 
 
-def failure(position: int, attempt: int, error: BaseException) -> Arrival:
+def failure(position: int, attempt: int, error: BaseException) -> OpResult:
     """Return an error as the outcome of a step."""
     payload = encode_failure(error)
-    return Arrival(position, Outcome.FAILURE, payload, decode_failure(payload), attempt)
+    return OpResult(position, Outcome.FAILURE, payload, decode_failure(payload), attempt)

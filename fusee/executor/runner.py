@@ -32,9 +32,9 @@ from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.commit_log import CommitLog, Pressure
 from fusee.engine.ops.step import step_done, step_failed, step_lost
-from fusee.engine.program import Arrival
+from fusee.engine.program import OpResult
 from fusee.executor.attempt import Attempt, MayNotAct
-from fusee.executor.eager_task import Shell, enter, leave
+from fusee.executor.eager_task import EagerTask, enter, leave
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.retry import comes_of_the_end, failed_attempt, failure
 from fusee.record.codec.payload import large_payload
@@ -47,10 +47,10 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.executor.lag_admission import MeasureLag
-    from fusee.executor.process_pool import StepProcesses
-    from fusee.io.host.environment import Surroundings, Threads
+    from fusee.executor.process_pool import ProcessPool
+    from fusee.io.host.environment import Environment, Threads
 
 LOGGER = logger("fusee")
 _STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
@@ -63,7 +63,7 @@ class StepRunner:
         self,
         loop: asyncio.AbstractEventLoop,
         threads: Threads,
-        surroundings: Surroundings,
+        surroundings: Environment,
         *,
         async_steps: int,
         sync_steps: int,
@@ -88,7 +88,7 @@ class StepRunner:
         self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
-        self._processes: StepProcesses | None = None
+        self._processes: ProcessPool | None = None
         """Made for the first step that needs it."""
         self._processes_max = process_steps
         self._clock = surroundings.clock
@@ -97,7 +97,7 @@ class StepRunner:
         """A live view of the attempts whose function has started and not ended."""
         self._async_running = 0
         self._idle: asyncio.Future[None] | None = None
-        self._shell = Shell(loop)
+        self._shell = EagerTask(loop)
         self.closing = False
         self.meter: Meter | None = None
         """Times a sample of the functions; None unless the engine has a health endpoint."""
@@ -120,7 +120,7 @@ class StepRunner:
 
     # ------------------------------------------------------------ Steps
 
-    def start(self, run: Run, op: PendingOp, attempt: int, first_started_us: int) -> None:
+    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> None:
         """Start one attempt as soon as there is room."""
         step: Any = op  # A `StepOp`; `cast` would cost a call.
         token = Attempt(run, step, attempt, first_started_us)
@@ -275,14 +275,14 @@ class StepRunner:
         except StopIteration as done:
             leave(loop, shell.task)
             if shell.task.cancelling():
-                self._shell = Shell(loop)
+                self._shell = EagerTask(loop)
             if attempt.timer is not None:
                 attempt.timer.cancel()
             self._returned(attempt, done.value)
         except BaseException as error:
             leave(loop, shell.task)
             if shell.task.cancelling():
-                self._shell = Shell(loop)
+                self._shell = EagerTask(loop)
             if attempt.timer is not None:
                 attempt.timer.cancel()
             self._raised(attempt, error)
@@ -292,7 +292,7 @@ class StepRunner:
 
     def _waits(self, attempt: Attempt, coroutine: Any, awaited: Any, variables: VarContext) -> None:
         """The function waits for something: from here on it is a task."""
-        shell, self._shell = self._shell, Shell(self._loop)
+        shell, self._shell = self._shell, EagerTask(self._loop)
         self._async_running += 1
         self._attempts[attempt] = None
         attempt.task = shell.task
@@ -321,9 +321,9 @@ class StepRunner:
     def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         if self._processes is None:
             # Loaded here: most applications never need subprocess and pickle.
-            from fusee.executor.process_pool import StepProcesses
+            from fusee.executor.process_pool import ProcessPool
 
-            self._processes = StepProcesses(self._loop, self._processes_max, self._may_call)
+            self._processes = ProcessPool(self._loop, self._processes_max, self._may_call)
         # The worker gets no context variables, but this call also starts the attempt's span.
         attempt.op.variables.copy().run(self.prepare_context, attempt)
         self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
@@ -434,9 +434,9 @@ class StepRunner:
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
             LOGGER.warning("%s", large_payload(f"the result of step '{op.name}'", len(payload)))
-        self._done(attempt, Arrival(op.position, _VALUE, payload, value, attempt.attempt))
+        self._done(attempt, OpResult(op.position, _VALUE, payload, value, attempt.attempt))
 
-    def _done(self, attempt: Attempt, arrival: Arrival) -> None:
+    def _done(self, attempt: Attempt, arrival: OpResult) -> None:
         try:
             if attempt.forward is None:
                 step_done(self._core, attempt.run, attempt, arrival)

@@ -55,7 +55,7 @@ class Load(NamedTuple):
     main_file: str | None
 
 
-class Call(NamedTuple):
+class WorkerCall(NamedTuple):
     """Call the function that was loaded last."""
 
     number: int
@@ -65,7 +65,7 @@ class Call(NamedTuple):
     deadline: float | None
 
 
-class Reply(NamedTuple):
+class WorkerReply(NamedTuple):
     """The answer to either request."""
 
     value: bytes = b""
@@ -75,7 +75,7 @@ class Reply(NamedTuple):
     saw_stop: bool = False
 
 
-def send(pipe: BinaryIO, message: Load | Call | Reply) -> None:
+def send(pipe: BinaryIO, message: Load | WorkerCall | WorkerReply) -> None:
     """Write one message."""
     pickle.dump(message, pipe)
     pipe.flush()
@@ -98,7 +98,7 @@ class _StopRequests:
 class _WorkerStep(ObservedStep):
     """What `current_step()` returns in a worker."""
 
-    def __init__(self, call: Call, stop_requests: _StopRequests) -> None:
+    def __init__(self, call: WorkerCall, stop_requests: _StopRequests) -> None:
         self.attempt = call.attempt
         self.deadline = call.deadline
         self._call = call
@@ -151,12 +151,12 @@ def _import_main(load: Load) -> None:
     main.__dict__.update(names)
 
 
-def _call(function: Callable[[], Any], step: _WorkerStep) -> Reply:
+def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
     token = CURRENT.set(step)
     try:
-        return Reply(_pickled(function()), saw_stop=step.saw_stop)
+        return WorkerReply(_pickled(function()), saw_stop=step.saw_stop)
     except BaseException as error:  # SystemExit too: it fails the attempt, and ends nothing.
-        return Reply(failure=encode_failure(error), saw_stop=step.saw_stop)
+        return WorkerReply(failure=encode_failure(error), saw_stop=step.saw_stop)
     finally:
         CURRENT.reset(token)
         for stream in (sys.stdout, sys.stderr):  # A worker ends without flushing.
@@ -203,14 +203,14 @@ def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
         open(replies_fd, "wb") as replies,
     ):
         while True:
-            request: Load | Call = pickle.load(requests)
-            if isinstance(request, Call):
+            request: Load | WorkerCall = pickle.load(requests)
+            if isinstance(request, WorkerCall):
                 assert function is not None, "a call follows a load that succeeded"
                 reply, function = _call(function, _WorkerStep(request, stop_requests)), None
             else:
                 sys.argv = request.argv
                 try:
-                    reply, function = Reply(), _Loader(request).load()
+                    reply, function = WorkerReply(), _Loader(request).load()
                 except BaseException as error:
-                    reply = Reply(failure=encode_failure(error))
+                    reply = WorkerReply(failure=encode_failure(error))
             send(replies, reply)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.limits import BLOCK_SIZE, BRACKET_WRITE_BYTES, WRITES_IN_FLIGHT_MAX
-from fusee.log.superblock import Unknown
+from fusee.log.superblock import UncertainOps
 
 if TYPE_CHECKING:
     from fusee.log.recovery.log_end import LogEnd
@@ -39,7 +39,7 @@ def next_boot(
     if not end.is_certain:
         last_op = max(end.doubt_op, 0 if unknown is None else unknown.last_op)
         op = end.op + 1
-        unknown = Unknown(op, superblock.log_view, last_op if last_op > op else 0)
+        unknown = UncertainOps(op, superblock.log_view, last_op if last_op > op else 0)
     segment_max = superblock.segment_max
     if newest_segment > superblock.base.segment:
         segment_max = max(segment_max, newest_segment)

@@ -27,7 +27,7 @@ from fusee.log.superblock import BatchId
 from fusee.log.tags import UNIT_CONTENT
 
 
-class Note(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class BracketNote(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The body of an INST_BEGIN or INST_COMMIT frame."""
 
     base: BatchId
@@ -42,14 +42,14 @@ class Note(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 encode_note = msgspec.msgpack.Encoder().encode
 """Return the body of INST_BEGIN or INST_COMMIT."""
-_decode = msgspec.msgpack.Decoder(Note).decode
+_decode = msgspec.msgpack.Decoder(BracketNote).decode
 
 _LONG_ID = BatchId(2**64 - 1, NO_HASH)
-_LONGEST = Note(_LONG_ID, _LONG_ID, _LONG_ID, 2**64 - 1)
+_LONGEST = BracketNote(_LONG_ID, _LONG_ID, _LONG_ID, 2**64 - 1)
 assert ENVELOPE_SIZE + len(encode_note(_LONGEST)) <= UNIT_CONTENT
 
 
-def note_of(envelope: Envelope, content: bytes) -> Note | None:
+def note_of(envelope: Envelope, content: bytes) -> BracketNote | None:
     """Return the note in the first unit of a frame, None if it is damaged."""
     body = content[ENVELOPE_SIZE : ENVELOPE_SIZE + envelope.body_bytes]
     if hash128(body) != envelope.body_hash:

@@ -19,7 +19,7 @@ _OFFSET_BITS = 20
 _NOWHERE = 0
 
 
-class FramePlace(msgspec.Struct, frozen=True, gc=False):
+class FramePosition(msgspec.Struct, frozen=True, gc=False):
     """The position and size of a frame on disk."""
 
     segment: int
@@ -27,18 +27,18 @@ class FramePlace(msgspec.Struct, frozen=True, gc=False):
     size_bytes: int
 
 
-def _pack(place: FramePlace) -> int:
+def _pack(place: FramePosition) -> int:
     offset = place.segment << _OFFSET_BITS | place.offset // BLOCK_SIZE
     return offset << _SIZE_BITS | place.size_bytes // BLOCK_SIZE
 
 
-def _unpack(packed: int) -> FramePlace:
+def _unpack(packed: int) -> FramePosition:
     offset, blocks = packed >> _SIZE_BITS, packed & (1 << _SIZE_BITS) - 1
     segment, block = offset >> _OFFSET_BITS, offset & (1 << _OFFSET_BITS) - 1
-    return FramePlace(segment, block * BLOCK_SIZE, blocks * BLOCK_SIZE)
+    return FramePosition(segment, block * BLOCK_SIZE, blocks * BLOCK_SIZE)
 
 
-class Stretch:
+class BatchRange:
     """The positions of a range of consecutive batches, from after `base` up to `head`."""
 
     __slots__ = ("_places", "base", "commit_op", "covered", "damaged", "head")
@@ -57,7 +57,7 @@ class Stretch:
         """The last unreadable batch that needs no repair, because a checkpoint covers it."""
         self._places = array("Q")
 
-    def append(self, batch: BatchId, place: FramePlace) -> None:
+    def append(self, batch: BatchId, place: FramePosition) -> None:
         """Append the next batch, whose frame is at `place`."""
         assert batch.op == self.head.op + 1, "ops are dense"
         self._places.append(_pack(place))
@@ -72,14 +72,14 @@ class Stretch:
         self.damaged[batch.op] = batch.hash
         self.head = batch
 
-    def miss_first(self, base: BatchId) -> None:
+    def prepend_damaged(self, base: BatchId) -> None:
         """Move the base back by one batch, and mark the old base as damaged."""
         assert base.op == self.base.op - 1
         self._places.insert(0, _NOWHERE)
         self.damaged[self.base.op] = self.base.hash
         self.base = base
 
-    def mend(self, batch: BatchId, place: FramePlace) -> bool:
+    def mend(self, batch: BatchId, place: FramePosition) -> bool:
         """Record a new copy of a damaged batch. Return False if no such batch is damaged."""
         if self.damaged.get(batch.op) not in (batch.hash, b""):
             return False
@@ -97,7 +97,7 @@ class Stretch:
         if self.damaged.get(batch.op) == b"":
             self.damaged[batch.op] = batch.hash
 
-    def replace_after(self, other: Stretch) -> None:
+    def replace_after(self, other: BatchRange) -> None:
         """Replace the batches after `other.base` with those of `other`."""
         op = other.base.op
         assert self.base.op <= op <= self.head.op, "a log that does not follow this one"
@@ -121,7 +121,7 @@ class Stretch:
         self.base = base
         self.cover(base.op)
 
-    def place_of(self, op: int) -> FramePlace | None:
+    def place_of(self, op: int) -> FramePosition | None:
         """Return the position of a batch, or None if it is damaged or outside this range."""
         index = op - self.base.op - 1
         packed = self._places[index] if 0 <= index < len(self._places) else _NOWHERE
@@ -145,7 +145,7 @@ class Bracket:
     def __init__(self, log_gen: int, base: BatchId, segment: int, *, is_begun: bool = True) -> None:
         self.log_gen = log_gen
         """The `log_gen` of its batches. The installed log gets this number plus one."""
-        self.stretch = Stretch(base)
+        self.stretch = BatchRange(base)
         self.is_begun = is_begun
         """Whether INST_BEGIN was read."""
         self.segment = segment
@@ -164,7 +164,7 @@ class LogContent:
     __slots__ = ("bracket", "log", "log_gen", "start", "starts", "view")
 
     def __init__(self, base: LogBase) -> None:
-        self.log = Stretch(BatchId(base.op, base.hash))
+        self.log = BatchRange(BatchId(base.op, base.hash))
         self.log_gen = base.log_gen
         self.view = 0
         """The view of the last installed bracket. 0 if there is none, or its end was not read."""

@@ -1,8 +1,8 @@
 """A sparse in-memory index from ops to positions in the log, and reads that use it.
 
-The writer and the scan add one entry (`Mark`) per 64 KiB of log. An entry holds the whole chain
-state, because a reader must follow the chain as strictly as recovery does: an intact frame of a
-crashed boot may follow the last valid frame of a segment.
+The writer and the scan add one entry (`IndexEntry`) per 64 KiB of log. An entry holds the whole
+chain state, because a reader must follow the chain as strictly as recovery does: an intact frame of
+a crashed boot may follow the last valid frame of a segment.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import BLOCK_SIZE, KIB
-from fusee.log.recovery.chain import Chain, Frame, Walk
-from fusee.log.recovery.read_window import READ_BYTES, Window
+from fusee.log.recovery.chain import Chain, ChainCursor, ChainedFrame
+from fusee.log.recovery.read_window import READ_BYTES, ReadWindow
 from fusee.log.segment import SegmentHeader
 from fusee.log.superblock import LogBase
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.superblock import Superblock
 
 MARK_DISTANCE_BYTES: Final = 64 * KIB
@@ -38,7 +38,7 @@ class SegmentStart(msgspec.Struct, frozen=True):
     base: LogBase
 
 
-class Mark(msgspec.Struct, frozen=True, gc=False):
+class IndexEntry(msgspec.Struct, frozen=True, gc=False):
     """An index entry: the state of the log just before a frame."""
 
     base: LogBase
@@ -50,7 +50,7 @@ class LogIndex:
 
     def __init__(self) -> None:
         self._ops: list[int] = []
-        self._marks: list[Mark] = []
+        self._marks: list[IndexEntry] = []
         self._segment = 0
         self.due_offset = 0
 
@@ -58,7 +58,7 @@ class LogIndex:
         """Return whether a frame at this position should get an index entry."""
         return offset >= self.due_offset or segment != self._segment
 
-    def add(self, mark: Mark) -> None:
+    def add(self, mark: IndexEntry) -> None:
         """Add an entry, which must not precede the last one."""
         assert not self._ops or mark.base.op >= self._ops[-1]
         self._ops.append(mark.base.op)
@@ -66,7 +66,7 @@ class LogIndex:
         self._segment = mark.base.segment
         self.due_offset = mark.base.offset + MARK_DISTANCE_BYTES
 
-    def find(self, op: int) -> Mark | None:
+    def find(self, op: int) -> IndexEntry | None:
         """Return the last entry before batch `op`, or None if the log starts after that batch."""
         place = bisect_right(self._ops, op - 1)
         return self._marks[place - 1] if place else None
@@ -80,9 +80,9 @@ class LogIndex:
 
 
 def read_batches(
-    read: Read,
+    read: ReadFunction,
     starts: Sequence[SegmentStart],
-    mark: Mark,
+    mark: IndexEntry,
     superblock: Superblock,
     *,
     from_op: int,
@@ -97,17 +97,17 @@ def read_batches(
     assert mark.base.op < from_op <= to_op
     piece = min(READ_BYTES, max(_READ_BYTES_MIN, bytes_max // BLOCK_SIZE * BLOCK_SIZE))
     windows = [
-        Window(read, start.header, piece)
+        ReadWindow(read, start.header, piece)
         for start in starts
         if start.header.number >= mark.base.segment
     ]
-    walk = Walk(Chain(mark.base, superblock, mark.boot_count), windows, mark.base.offset)
+    walk = ChainCursor(Chain(mark.base, superblock, mark.boot_count), windows, mark.base.offset)
     found: list[Batch] = []
     found_bytes = 0
     while walk.chain.op < to_op:
         frame = walk.peek()
         if frame is None:
-            frame = _look_again(read, walk)
+            frame = _retry_read(read, walk)
         walk.advance(frame)
         batch = frame.batch
         if batch is None or batch.op < from_op:
@@ -119,10 +119,10 @@ def read_batches(
     return found
 
 
-class _Look:
+class _ReadAttempt:
     """A read function that records the data and the error of one read attempt."""
 
-    def __init__(self, read: Read) -> None:
+    def __init__(self, read: ReadFunction) -> None:
         self._read = read
         self.pieces: list[bytes] = []
         self.error: OSError | None = None
@@ -140,7 +140,7 @@ class _Look:
         return piece
 
 
-def _look_again(read: Read, walk: Walk) -> Frame:
+def _retry_read(read: ReadFunction, walk: ChainCursor) -> ChainedFrame:
     """Retry the read of a frame that the walk did not find, up to twice.
 
     Raises `AcknowledgedDataLost` if the frame is certainly gone. Raises OSError if the disk reports
@@ -151,10 +151,10 @@ def _look_again(read: Read, walk: Walk) -> Frame:
     advice = "The data may still be intact. Check the disk and its connection, then try again."
     seen: list[list[bytes]] = []
     for _ in range(2):
-        look = _Look(read)
+        look = _ReadAttempt(read)
         # Read block by block, so that only the frame's own blocks can cause an error.
-        windows = [Window(look.read, window.header, BLOCK_SIZE) for window in walk.windows]
-        again = Walk(walk.chain, windows, walk.offset, walk.index)
+        windows = [ReadWindow(look.read, window.header, BLOCK_SIZE) for window in walk.windows]
+        again = ChainCursor(walk.chain, windows, walk.offset, walk.index)
         frame = again.peek()
         if frame is not None:
             walk.index, walk.offset = again.index, again.offset

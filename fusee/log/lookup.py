@@ -8,15 +8,15 @@ from fusee.base.limits import KIB
 from fusee.log.batch import BadBatch, decode_batch
 from fusee.log.frame import frame_bytes
 from fusee.log.recovery.chain import frame_at
-from fusee.log.recovery.read_window import Window
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.superblock import BatchId
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.log.batch import Batch
-    from fusee.log.content import Stretch
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.content import BatchRange
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.segment import SegmentHeader
 
 _PIECE_BYTES: Final = 128 * KIB
@@ -24,16 +24,18 @@ _ONE_BY_ONE: Final = 64
 """How many consecutive damaged batches are probed one by one before the step size grows."""
 
 
-class Lookup:
+class BatchReader:
     """A short-lived reader for one request. It caches blocks, so it may not see later writes."""
 
-    def __init__(self, read: Read, headers: Mapping[int, SegmentHeader], log: Stretch) -> None:
+    def __init__(
+        self, read: ReadFunction, headers: Mapping[int, SegmentHeader], log: BatchRange
+    ) -> None:
         self._read = read
         self._headers = headers
         self._log = log
-        self._window: Window | None = None
+        self._window: ReadWindow | None = None
 
-    def batch_now(self, op: int) -> Batch | None:
+    def batch_if_available(self, op: int) -> Batch | None:
         """Like `batch`, but also return None if the file cannot be opened at the moment."""
         try:
             return self.batch(op)
@@ -47,7 +49,9 @@ class Lookup:
             return None
         window = self._window
         if window is None or window.header.number != place.segment:
-            window = self._window = Window(self._read, self._headers[place.segment], _PIECE_BYTES)
+            window = self._window = ReadWindow(
+                self._read, self._headers[place.segment], _PIECE_BYTES
+            )
         found = frame_at(window, place.offset)
         if found is None or found[0].op != op:
             return None
@@ -57,8 +61,8 @@ class Lookup:
             return None
 
 
-def look_through(
-    look: Callable[[], Lookup], log: Stretch, from_op: int
+def scrub_piece(
+    look: Callable[[], BatchReader], log: BatchRange, from_op: int
 ) -> tuple[int, BatchId | None]:
     """Scrub the next 128 KiB of the log from `from_op`: check that its batches are readable (H-5).
 
@@ -69,13 +73,13 @@ def look_through(
     cannot be opened at the moment does not count as damage.
     """
     try:
-        return _look_through(look, log, from_op)
+        return _scrub_piece(look, log, from_op)
     except OSError:
         return from_op, None
 
 
-def _look_through(
-    look: Callable[[], Lookup], log: Stretch, from_op: int
+def _scrub_piece(
+    look: Callable[[], BatchReader], log: BatchRange, from_op: int
 ) -> tuple[int, BatchId | None]:
     lookup, left_bytes = look(), _PIECE_BYTES
     for op in range(from_op, log.head.op + 1):
@@ -88,7 +92,7 @@ def _look_through(
     return 0, None
 
 
-def _name(lookup: Lookup, log: Stretch, op: int) -> BatchId | None:
+def _name(lookup: BatchReader, log: BatchRange, op: int) -> BatchId | None:
     """Mark and return the last damaged batch of the run at `op`. Its successor supplies its hash.
 
     In a long run, such as a failed flash block leaves, the search skips ahead and may return the

@@ -8,8 +8,8 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import BRACKET_WRITE_BYTES
-from fusee.log.bracket import Note, encode_note
-from fusee.log.content import FramePlace
+from fusee.log.bracket import BracketNote, encode_note
+from fusee.log.content import FramePosition
 from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
 from fusee.log.segment_writer import SegmentWriter
 
@@ -44,22 +44,22 @@ def seal_frame(head: BatchId, log_gen: int, view: int) -> NewFrame:
     return NewFrame(FrameKind.SEAL, head.op, log_gen, view, head.hash, b"", SEAL_BYTES)
 
 
-def begin_frame(note: Note, log_gen: int, view: int) -> NewFrame:
+def begin_frame(note: BracketNote, log_gen: int, view: int) -> NewFrame:
     """Return the first frame of a bracket."""
     return _note_frame(FrameKind.INST_BEGIN, note, log_gen, view)
 
 
-def commit_frame(note: Note, log_gen: int, view: int) -> NewFrame:
+def commit_frame(note: BracketNote, log_gen: int, view: int) -> NewFrame:
     """Return the last frame of a bracket. Once it is durable, the bracket's log is current."""
     return _note_frame(FrameKind.INST_COMMIT, note, log_gen + 1, view)
 
 
-def _note_frame(kind: int, note: Note, log_gen: int, view: int) -> NewFrame:
+def _note_frame(kind: int, note: BracketNote, log_gen: int, view: int) -> NewFrame:
     body = encode_note(note)
     return NewFrame(kind, note.head.op, log_gen, view, hash128(body), body, frame_bytes(len(body)))
 
 
-class MemberWriter(SegmentWriter):
+class ReplicaWriter(SegmentWriter):
     """Assigns positions to a replica's frames, and links each frame to the previous one."""
 
     is_sealed = False
@@ -80,9 +80,9 @@ class MemberWriter(SegmentWriter):
             count, size_bytes = count + 1, with_frame
         return count, size_bytes
 
-    def encode(self, buffer: memoryview, frames: Sequence[NewFrame]) -> list[FramePlace]:
+    def encode(self, buffer: memoryview, frames: Sequence[NewFrame]) -> list[FramePosition]:
         """Fill the buffer, to be written at `offset`, and return the position of each frame."""
-        places: list[FramePlace] = []
+        places: list[FramePosition] = []
         durable_op = _durable_op(frames)
         filled_bytes = 0
         for frame in frames:
@@ -93,12 +93,12 @@ class MemberWriter(SegmentWriter):
             filled_bytes += frame.size_bytes
         return places
 
-    def encode_frame(self, buffer: memoryview, frame: NewFrame, durable_op: int) -> FramePlace:
+    def encode_frame(self, buffer: memoryview, frame: NewFrame, durable_op: int) -> FramePosition:
         """Fill a buffer of the frame's size, to be written at `offset`, and return that place.
 
         `durable_op` is how far the log is durable while the frame is being written (S-1).
         """
-        place = FramePlace(self.header.number, self.offset, frame.size_bytes)
+        place = FramePosition(self.header.number, self.offset, frame.size_bytes)
         digest = encode_frame_into(
             buffer,
             self.offset,

@@ -30,7 +30,7 @@ SPARES_MAX: Final = 8
 """The most spare files to keep. This is more segments than are written between two marks."""
 
 
-class Preparation(msgspec.Struct, frozen=True, gc=False):
+class SegmentPlan(msgspec.Struct, frozen=True, gc=False):
     """A plan for creating the next segment.
 
     Without a `spare`, the driver creates and fills a file. A spare gets a new header and is
@@ -70,7 +70,7 @@ class SegmentWriter:
         self._sizes = sizes
         self.kept_bytes = sizes.kept_bytes
         self._prepared = prepared
-        self._planned: Preparation | None = None
+        self._planned: SegmentPlan | None = None
         self._spares = dict(spares)
         is_here = end.place.segment == end.write_segment
         self._doubt_offset = end.write_offset if is_here and not end.is_certain else None
@@ -99,7 +99,7 @@ class SegmentWriter:
         return local_seq
 
     @property
-    def leaves_doubt(self) -> bool:
+    def would_skip_uncertain_frame(self) -> bool:
         """Whether moving to the next segment would leave an uncertain frame in place.
 
         Recovery abandoned that frame, but it may become readable later, and a scan would then take
@@ -126,7 +126,7 @@ class SegmentWriter:
         self._prepared = None
         self._enter(header, DATA_START)
 
-    def plan_next(self, *, is_needed: bool = False) -> Preparation | None:
+    def plan_next(self, *, is_needed: bool = False) -> SegmentPlan | None:
         """Return a plan for the next segment, or None if it is not due, exists or is being made.
 
         It is due once the current segment is a quarter full, so a small log never needs a second
@@ -139,7 +139,7 @@ class SegmentWriter:
         self._planned = self._plan()
         return self._planned
 
-    def _plan(self) -> Preparation:
+    def _plan(self) -> SegmentPlan:
         current = self.header
         number = current.number + 1
         size_bytes = self._sizes.of(number)
@@ -153,12 +153,12 @@ class SegmentWriter:
         for spare, header in self._spares.items():
             if header is not None and header.size_bytes == size_bytes:
                 life = next_life(header, number=number, first_seq=self.next_seq)
-                return Preparation(life, spare)
+                return SegmentPlan(life, spare)
         for spare in self._spares:
-            return Preparation(fresh, spare, is_refilled=True)
-        return Preparation(fresh)
+            return SegmentPlan(fresh, spare, is_refilled=True)
+        return SegmentPlan(fresh)
 
-    def adopt(self, preparation: Preparation) -> None:
+    def adopt(self, preparation: SegmentPlan) -> None:
         """Record that the driver has created the planned segment."""
         assert preparation is self._planned
         self._planned = None
@@ -180,7 +180,7 @@ class SegmentWriter:
         self._spares.pop(name, None)
         self._spares[name] = header
 
-    def abandon(self, preparation: Preparation) -> None:
+    def abandon(self, preparation: SegmentPlan) -> None:
         """Drop a plan that the driver did not start."""
         assert preparation is self._planned
         self._planned = None

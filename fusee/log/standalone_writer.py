@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.limits import WRITES_IN_FLIGHT_MAX
-from fusee.log.index import LogIndex, Mark, SegmentStart
+from fusee.log.index import IndexEntry, LogIndex, SegmentStart
 from fusee.log.segment import SegmentHeader, SegmentSizes, spare_name
 from fusee.log.segment_writer import SegmentWriter
 from fusee.log.superblock import LogBase
@@ -141,7 +141,7 @@ class LogWriter(SegmentWriter):
     def _add_mark(self) -> None:
         """Add the current position to the index, if an entry is due."""
         if self.index.is_due(self.header.number, self.offset):
-            self.index.add(Mark(self._base(), self._last_boot))
+            self.index.add(IndexEntry(self._base(), self._last_boot))
         self._mark_offset = self.index.due_offset
 
     def finish(self, local_seq: int) -> int:
@@ -203,7 +203,7 @@ class LogWriter(SegmentWriter):
             self.retire(spare_name(header.number), header)
 
 
-def writer_behind(
+def writer_after_scan(
     scan: LogScan,
     spares: Mapping[str, SegmentHeader | None],
     booted: Superblock,

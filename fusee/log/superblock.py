@@ -125,7 +125,7 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return BatchId(self.op, self.hash)
 
 
-class Unknown(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class UncertainOps(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The uncertain ops, from `op` on, which this replica may have acknowledged (S-11)."""
 
     op: int
@@ -148,7 +148,7 @@ class Origin(msgspec.Struct, frozen=True, array_like=True, gc=False):
     group_id: bytes
 
 
-class Remembered(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class MemberWatermark(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What the peers know of a member's past.
 
     Its own directory must be at least this recent (L-5).
@@ -184,7 +184,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     view: int = 0
     log_view: int = 0
     vouch: BatchId = BatchId()
-    unknown: Unknown | None = None
+    unknown: UncertainOps | None = None
     commit_hint: int = 0
     checkpoint: Checkpoint = Checkpoint()
     log_gen: int = 0
@@ -201,7 +201,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     store_op: int = 0
     """The op of the fetched checkpoint that the run store was built from; 0 for the first store."""
     origin: Origin | None = None
-    remembered: tuple[Remembered, ...] = ()
+    remembered: tuple[MemberWatermark, ...] = ()
     """What is known of the other members' past, as of the last update."""
     lives: tuple[bytes, ...] = ()
     """The random IDs of this directory's most recent starts, ending with the current one (RM-2)."""
@@ -241,7 +241,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return msgspec.structs.replace(self, resume=resume, halfway=halfway, checkpoint=checkpoint)
 
 
-class Stored(msgspec.Struct, frozen=True, gc=False):
+class SuperblockVersion(msgspec.Struct, frozen=True, gc=False):
     """One version of the superblock on disk. Its `checksum` is the next version's `parent`."""
 
     superblock: Superblock
@@ -265,17 +265,17 @@ def copy_offset(copy: int) -> int:
     return copy * COPY_DISTANCE
 
 
-def store(superblock: Superblock, before: Stored | None) -> Stored:
+def store(superblock: Superblock, before: SuperblockVersion | None) -> SuperblockVersion:
     """Return the superblock as the successor of `before`, ready for `encode_copy`."""
     sequence = before.sequence + 1 if before else 1
     parent = before.checksum if before else NO_HASH
     body = _encode_body(superblock)
-    draft = Stored(superblock, sequence, parent, NO_HASH, body)
+    draft = SuperblockVersion(superblock, sequence, parent, NO_HASH, body)
     checksum = hash128(_encode(draft, 0)[_CHECKED_FROM:])
-    return Stored(superblock, sequence, parent, checksum, body)
+    return SuperblockVersion(superblock, sequence, parent, checksum, body)
 
 
-def _encode(stored: Stored, copy: int) -> bytes:
+def _encode(stored: SuperblockVersion, copy: int) -> bytes:
     body = stored.body
     assert len(body) <= _BODY_BYTES_MAX, "the superblock does not fit a block"
     header = _HEADER.pack(
@@ -290,13 +290,13 @@ def _encode(stored: Stored, copy: int) -> bytes:
     return (header + body).ljust(BLOCK_SIZE, b"\0")
 
 
-def encode_copy(stored: Stored, copy: int) -> bytes:
+def encode_copy(stored: SuperblockVersion, copy: int) -> bytes:
     """Return the 4 KiB of one copy."""
     assert stored.checksum != NO_HASH
     return _encode(stored, copy)
 
 
-def decode_copy(block: bytes | None, copy: int) -> Stored | SuperblockFault:
+def decode_copy(block: bytes | None, copy: int) -> SuperblockVersion | SuperblockFault:
     """Read one copy; None stands for an unreadable block. Never raises."""
     if block is None or len(block) != BLOCK_SIZE:
         return SuperblockFault.QUORUM_LOST
@@ -316,7 +316,7 @@ def decode_copy(block: bytes | None, copy: int) -> Stored | SuperblockFault:
         return SuperblockFault.QUORUM_LOST
     if not _is_sound(superblock) or superblock.format_level != version:
         return SuperblockFault.QUORUM_LOST
-    return Stored(superblock, sequence, parent, checksum, body)
+    return SuperblockVersion(superblock, sequence, parent, checksum, body)
 
 
 def _is_sound(superblock: Superblock) -> bool:
@@ -336,20 +336,20 @@ def _is_sound(superblock: Superblock) -> bool:
     )
 
 
-def choose(blocks: Sequence[bytes | None]) -> Stored:
+def choose(blocks: Sequence[bytes | None]) -> SuperblockVersion:
     """Return the superblock that a quorum of copies agrees on. Raises `SuperblockRefused`."""
     copies = [decode_copy(block, index) for index, block in enumerate(blocks)]
-    good = [copy for copy in copies if isinstance(copy, Stored)]
+    good = [copy for copy in copies if isinstance(copy, SuperblockVersion)]
     checksums = [copy.checksum for copy in good]
     agreed = [copy for copy in good if checksums.count(copy.checksum) >= OPEN_QUORUM]
     if not agreed:
-        raise _refusal([copy for copy in copies if not isinstance(copy, Stored)], blocks)
+        raise _refusal([copy for copy in copies if not isinstance(copy, SuperblockVersion)], blocks)
     chosen = max(agreed, key=lambda copy: copy.sequence)
     _check_links(chosen, good)
     return chosen
 
 
-def _check_links(chosen: Stored, good: Sequence[Stored]) -> None:
+def _check_links(chosen: SuperblockVersion, good: Sequence[SuperblockVersion]) -> None:
     """Refuse valid copies that are not in the same sequence of updates as the chosen one."""
     for copy in good:
         follows = copy.sequence == chosen.sequence + 1
@@ -401,19 +401,19 @@ def _refusal(faults: list[SuperblockFault], blocks: Sequence[bytes | None]) -> S
     )
 
 
-def repair_order(blocks: Sequence[bytes | None], chosen: Stored) -> list[int]:
+def repair_order(blocks: Sequence[bytes | None], chosen: SuperblockVersion) -> list[int]:
     """Return the copies to rewrite with `chosen`: unreadable ones first, good ones never."""
     bad: list[int] = []
     other: list[int] = []
     for index, block in enumerate(blocks):
         copy = decode_copy(block, index)
-        if not isinstance(copy, Stored):
+        if not isinstance(copy, SuperblockVersion):
             bad.append(index)
         elif copy.checksum != chosen.checksum:
             other.append(index)
     return bad + other
 
 
-def not_as_written(blocks: Sequence[bytes | None], written: Stored) -> list[int]:
+def not_as_written(blocks: Sequence[bytes | None], written: SuperblockVersion) -> list[int]:
     """Return the copies that did not read back as written. At least `WRITE_QUORUM` must match."""
     return [i for i, block in enumerate(blocks) if block != encode_copy(written, i)]

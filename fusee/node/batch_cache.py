@@ -21,7 +21,7 @@ READERS_MAX = 3
 """The engine that folds, who feeds its store, and a store that is behind its queue."""
 
 
-class DecidedBatches:
+class CommittedBatchCache:
     """Up to 1,024 batches and 16 MiB, though always the last one."""
 
     __slots__ = ("_by_op", "_bytes", "_first_op", "_loaded")

@@ -1,8 +1,8 @@
 """What passes between the engine's seat and the node below it.
 
-Upwards go numbers, downwards units of groups. A `News` is a whole state, not an event: whoever
-is late sees the newest one only, so nothing queues, and it still finds in it, in this order,
-the last commit of the old reign, the role after it, and the role now (GN-3).
+Upwards go numbers, downwards units of groups. A `NodeSnapshot` is a whole state, not an event:
+whoever is late sees the newest one only, so nothing queues, and it still finds in it, in this
+order, the last commit of the old reign, the role after it, and the role now (GN-3).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
 from fusee.engine.commit_log import Following, Leading, Stopped
 
 if TYPE_CHECKING:
-    from fusee.node.batch_cache import DecidedBatches
+    from fusee.node.batch_cache import CommittedBatchCache
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.state import ReplicaState
 
@@ -31,7 +31,7 @@ class Reached(msgspec.Struct, frozen=True):
     """The batch that holds it; with no ticket yet, the last one that was inherited."""
 
 
-class News(msgspec.Struct, frozen=True):
+class NodeSnapshot(msgspec.Struct, frozen=True):
     """Where a node stands."""
 
     reached: Reached
@@ -67,10 +67,10 @@ def following_of(state: ReplicaState) -> Following:
     return Following(state.view, state.primary, not state.has_vote and state.was_member)
 
 
-def first_news(state: ReplicaState) -> News:
+def first_news(state: ReplicaState) -> NodeSnapshot:
     """Return where a node stands that has read its log and heard nobody."""
     reached = Reached(Reign(0), Ticket(0), state.commit_op)
-    return News(
+    return NodeSnapshot(
         reached=reached,
         before=reached,
         following=following_of(state),
@@ -82,7 +82,7 @@ def first_news(state: ReplicaState) -> News:
     )
 
 
-class Unit(msgspec.Struct, frozen=True):
+class AppendRequest(msgspec.Struct, frozen=True):
     """What was appended since the last one."""
 
     reign: Reign
@@ -92,7 +92,7 @@ class Unit(msgspec.Struct, frozen=True):
     """Group time when it was handed over; no record in it is newer."""
 
 
-class Below(Protocol):
+class NodeHandle(Protocol):
     """The node as the seat sees it. Everything is called on the engine's thread."""
 
     @property
@@ -106,20 +106,20 @@ class Below(Protocol):
         ...
 
     @property
-    def decided(self) -> DecidedBatches:
+    def decided(self) -> CommittedBatchCache:
         """Decided batches that are in memory."""
         ...
 
-    def order(self, unit: Unit) -> None:
+    def order(self, unit: AppendRequest) -> None:
         """Take groups; one unit after the other."""
         ...
 
     def confirm(self, token: int) -> None:
-        """Ask a quorum whether this node still leads; see `News.confirmed`."""
+        """Ask a quorum whether this node still leads; see `NodeSnapshot.confirmed`."""
         ...
 
     def load(self, from_op: OpNumber) -> None:
-        """Read decided batches that memory no longer keeps; see `News.loads`."""
+        """Read decided batches that memory no longer keeps; see `NodeSnapshot.loads`."""
         ...
 
     def hand_over(self, slot: int | None) -> None:

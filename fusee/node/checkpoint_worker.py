@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from fusee.vr.checkpoint.store_duties import StoreDuty, StoreOutcome
 
 
-class Checkpoints(Protocol):
+class CheckpointConsumer(Protocol):
     """What a run store does for other replicas, and with theirs. Every call may block.
 
     Chunks are known by their blake2b-128. An error stops the replica.
@@ -73,7 +73,7 @@ class Checkpoints(Protocol):
         ...
 
 
-class Shelf(Checkpoints, Protocol):
+class CheckpointStore(CheckpointConsumer, Protocol):
     """The checkpoints of one replica, and what they need of others."""
 
     def close(self) -> None:
@@ -81,12 +81,12 @@ class Shelf(Checkpoints, Protocol):
         ...
 
 
-class StoreLine:
+class CheckpointWorker:
     """What a node has of its run store. All but `_work` belongs to the node's thread."""
 
     def __init__(
         self,
-        store: Checkpoints,
+        store: CheckpointConsumer,
         run: Callable[[Callable[[], None]], object],
         wake: Callable[[Callable[[], None]], object],
         on_outcome: Callable[[StoreOutcome], None],
@@ -139,7 +139,7 @@ class StoreLine:
         self._on_outcome(outcome)
 
 
-def do(store: Checkpoints, duty: StoreDuty) -> StoreOutcome | None:
+def do(store: CheckpointConsumer, duty: StoreDuty) -> StoreOutcome | None:
     """Carry out one duty here and now, and return its outcome."""
     checkpoint = duty.checkpoint
     match duty:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId, Ticket
 
 
-class EngineLog:
+class CommitLogBase:
     """The part of `engine.commitlog.CommitLog` that asks nobody else."""
 
     def __init__(self, clock: Clock, ts_us: int) -> None:

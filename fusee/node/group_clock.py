@@ -13,7 +13,7 @@ from fusee.vr.clocks import APART_US_MAX, ahead_us
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
-    from fusee.node.channel import Below
+    from fusee.node.channel import NodeHandle
     from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee")
@@ -29,7 +29,7 @@ def look_at(clock: Clock, state: ReplicaState) -> None:
 class GroupClock:
     """Implements `base.clock.Clock`: the own clock, as far as the others agree with it."""
 
-    def __init__(self, below: Below, clock: Clock) -> None:
+    def __init__(self, below: NodeHandle, clock: Clock) -> None:
         self._below = below
         self._clock = clock
         self.monotonic_ns = clock.monotonic_ns

@@ -25,15 +25,15 @@ from fusee.base.errors import EngineStopped
 from fusee.base.ids import OpNumber, Reign, Ticket
 from fusee.engine.commit_log import Leading, Stopped
 from fusee.log.recovery.replica_scan import MemberBarred
-from fusee.node.admin.pending_reconfigs import MemberWishes
-from fusee.node.batch_cache import DecidedBatches
-from fusee.node.channel import News, Reached, first_news, following_of
+from fusee.node.admin.pending_reconfigs import PendingReconfigs
+from fusee.node.batch_cache import CommittedBatchCache
+from fusee.node.channel import NodeSnapshot, Reached, first_news, following_of
 from fusee.node.group_clock import look_at
-from fusee.node.handover_policy import Passing
-from fusee.node.idle_sealer import Sealing
+from fusee.node.handover_policy import HandoverPolicy
+from fusee.node.idle_sealer import IdleSealer
 from fusee.node.lag import LagMeter
-from fusee.node.log_scrubber import Scrubbing
-from fusee.node.status import Watched
+from fusee.node.log_scrubber import LogScrubber
+from fusee.node.status import StatusTracker
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
 from fusee.vr.ready import Ready
@@ -46,8 +46,8 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.log.superblock import Member
-    from fusee.node.channel import Unit
-    from fusee.node.checkpoint_worker import StoreLine
+    from fusee.node.channel import AppendRequest
+    from fusee.node.checkpoint_worker import CheckpointWorker
     from fusee.node.group_storage import GroupStorage
     from fusee.node.transport import Transport
     from fusee.vr.checkpoint.store_duties import StoreOutcome
@@ -79,7 +79,7 @@ class GroupNode:
         state: ReplicaState,
         storage: GroupStorage,
         clock: Clock,
-        publish: Callable[[News], None],
+        publish: Callable[[NodeSnapshot], None],
         set_alarm: Callable[[int], None] = lambda due_ns: None,
     ) -> None:
         """`set_alarm` asks for a call of `on_alarm` by a monotonic time, at the latest.
@@ -88,12 +88,12 @@ class GroupNode:
         """
         self.may_act: tuple[Reign, int] = NOBODY_ACTS
         """Any thread: a reign, and until when its primary has proof of a quorum (GN-4)."""
-        self.decided = DecidedBatches()
-        self.watched = Watched(state, clock)
-        self.passing = Passing(state, self.watched, clock)
-        self.news: News = first_news(state)
+        self.decided = CommittedBatchCache()
+        self.watched = StatusTracker(state, clock)
+        self.passing = HandoverPolicy(state, self.watched, clock)
+        self.news: NodeSnapshot = first_news(state)
         """What was published last."""
-        self._next: News = self.news
+        self._next: NodeSnapshot = self.news
         """What is to be published when all that follows from an input is done."""
         look_at(clock, state)
         self.replica = Replica(state)
@@ -108,16 +108,16 @@ class GroupNode:
         self._ended: deque[Duty] = deque()
         """Duties that ended while something else was handled: a storage may end them at once."""
         self._is_working = False
-        self._sealing = Sealing(storage, self.stop)
-        self._scrubbing = Scrubbing(storage, self.replica)
+        self._sealing = IdleSealer(storage, self.stop)
+        self._scrubbing = LogScrubber(storage, self.replica)
         self._lag = LagMeter()
         self._asked = 0
         """The newest question that no quorum could be asked yet."""
         self._known = state.table, state.guests
         """Whom the transport speaks with."""
-        self._wishes = MemberWishes(self.replica)
+        self._wishes = PendingReconfigs(self.replica)
         self._wants_mark = False
-        self.store: StoreLine | None = None
+        self.store: CheckpointWorker | None = None
         """To the run store, where there is one; else this member has no checkpoints."""
         self._wanted: OpNumber | None = None
         """What the engine would read and the disk could not give yet."""
@@ -185,7 +185,7 @@ class GroupNode:
         if self._wanted is not None:
             self.load(self._wanted)
 
-    def order(self, unit: Unit) -> None:
+    def order(self, unit: AppendRequest) -> None:
         """Order groups of the reign that goes on; those of an ended one are void (GN-2)."""
         self._handle(Cause.OTHERS, self._take_unit, unit)
 
@@ -355,11 +355,11 @@ class GroupNode:
 
     # ------------------------------------------------------------ the engine's wishes
 
-    def _take_unit(self, unit: Unit, now_ns: int) -> Ready:
+    def _take_unit(self, unit: AppendRequest, now_ns: int) -> Ready:
         leading = self._next.leading
         if leading is not None and leading.reign == unit.reign:
             self._now_us = max(self._now_us, unit.now_us)
-            self._tickets.take_over(unit.groups, unit.size_bytes)
+            self._tickets.adopt_waiting(unit.groups, unit.size_bytes)
         return Ready(is_routine=True)
 
     def _want_mark(self, now_us: int, now_ns: int) -> Ready:

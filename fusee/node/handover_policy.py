@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
-    from fusee.node.status import Watched
+    from fusee.node.status import StatusTracker
     from fusee.vr.state import ReplicaState
 
 HANDOVER_NS_MAX = 200_000_000
@@ -17,10 +17,10 @@ HUNG_NS = 5_000_000_000
 """A disk hangs for which everything has waited so long (N-8), and that has written nothing."""
 
 
-class Passing:
+class HandoverPolicy:
     """One member's view of its successors. Belongs to the node's thread."""
 
-    def __init__(self, state: ReplicaState, watched: Watched, clock: Clock) -> None:
+    def __init__(self, state: ReplicaState, watched: StatusTracker, clock: Clock) -> None:
         self.target: tuple[int, int] | None = None
         """Who is to lead next, and until when this primary waits for its commits first."""
         self._state = state

@@ -15,7 +15,7 @@ SEAL_NS: Final = 50_000_000
 """Nothing was written for so long."""
 
 
-class Sealing:
+class IdleSealer:
     """Looks at one log, with every tick of its node."""
 
     def __init__(self, storage: GroupStorage, stop: Callable[[BaseException], None]) -> None:

@@ -16,8 +16,8 @@ from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import WINDOW_BATCHES_MAX, WINDOW_BYTES_MAX
 from fusee.engine.commit_log import Pressure, Stopped
 from fusee.log.batch import BatchKind
-from fusee.node.batch_cache import DecidedBatches
-from fusee.node.commit_log_base import EngineLog
+from fusee.node.batch_cache import CommittedBatchCache
+from fusee.node.commit_log_base import CommitLogBase
 from fusee.vr.normal import on_groups, on_written
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 _NO_PRESSURE = Pressure.NONE
 
 
-class LocalNode(EngineLog):
+class LocalNode(CommitLogBase):
     """Implements `engine.commitlog.CommitLog` over one replica."""
 
     may_act_until_ns = FOREVER_NS
@@ -45,7 +45,7 @@ class LocalNode(EngineLog):
         """Whether a write is in flight; the next one takes everything appended since."""
         self._durable_op = self._writing_op = state.durable_op
         self._writing: Batch | None = None
-        self._decided = DecidedBatches()
+        self._decided = CommittedBatchCache()
         """The newest ones, for who follows the commits."""
         self._witnessed_op = state.commit_op
         self.committed_op = state.commit_op

@@ -17,7 +17,7 @@ LOOK_NS: Final = 1_000_000_000
 """So often some of the log is read: 4 GiB, the longest log, within a day."""
 
 
-class Scrubbing:
+class LogScrubber:
     """Reads 128 KiB of one log each second."""
 
     def __init__(self, storage: GroupStorage, replica: Replica) -> None:

@@ -9,8 +9,8 @@
     thread.close()
 
 Between the two threads things are published first and rung for second (`fusee.io.host.wakeup`):
-units of groups go down, the newest `News` comes up. Neither waits for the other. Rules GN-3 to
-GN-6, docs/internals/node.md.
+units of groups go down, the newest `NodeSnapshot` comes up. Neither waits for the other. Rules GN-3
+to GN-6, docs/internals/node.md.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ from contextlib import suppress
 from threading import Thread
 from typing import TYPE_CHECKING, Protocol
 
-from fusee.io.host.serial_executor import Errands
+from fusee.io.host.serial_executor import SerialExecutor
 from fusee.io.host.switch_interval import SHORT_SWITCHES
 from fusee.io.host.wakeup import Wakeup, wake_loop
 from fusee.io.net.peers import Peers
-from fusee.io.net.rpc import Lines
-from fusee.node.admin.handler import MemberDesk
-from fusee.node.admin.handover import HandoverLine
+from fusee.io.net.rpc import RpcTransport
+from fusee.node.admin.handler import AdminHandler
+from fusee.node.admin.handover import HandoverBridge
 from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
-from fusee.node.checkpoint_worker import StoreLine
+from fusee.node.checkpoint_worker import CheckpointWorker
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
 from fusee.node.lag_probe import LagProbe
@@ -42,21 +42,21 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import OpNumber, Reign
     from fusee.base.measurements import Measurements
-    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
     from fusee.log.superblock import Checkpoint
     from fusee.node.admin.request_bridge import RequestBridge
-    from fusee.node.batch_cache import DecidedBatches
-    from fusee.node.channel import News, Unit
-    from fusee.node.checkpoint_worker import Shelf
+    from fusee.node.batch_cache import CommittedBatchCache
+    from fusee.node.channel import AppendRequest, NodeSnapshot
+    from fusee.node.checkpoint_worker import CheckpointStore
     from fusee.node.group_storage import GroupStorage
     from fusee.node.history_file import HistoryFile
     from fusee.node.transport import Transport
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.state import ReplicaState
     from fusee.vr.status import NodeStatus, ViewChange
-    from fusee.wire.hello import Self
+    from fusee.wire.hello import LocalIdentity
 
 CLOSE_S = 10.0
 """Closing does not wait longer: then the disk hangs, and the thread is left behind."""
@@ -109,18 +109,18 @@ class NodeThread:
     node: GroupNode
     requests: RequestBridge
     """Carries operators' requests about runs to the engine; there once the node is open."""
-    handovers: HandoverLine
+    handovers: HandoverBridge
     """Carries an operator's wish that another member leads; there once the node is open."""
 
     def __init__(
         self,
-        me: Self,
+        me: LocalIdentity,
         open_log: Callable[[Wake], OpenedLog],
-        surroundings: Surroundings,
+        surroundings: Environment,
         wake_engine: Wake,
         tls: Tls | None = None,
         *,
-        shelf: Shelf | None = None,
+        shelf: CheckpointStore | None = None,
         history_file: HistoryFile | None = None,
         short_switches: bool = True,
         loop: asyncio.AbstractEventLoop | None = None,
@@ -141,23 +141,23 @@ class NodeThread:
         self._is_history_unsaved = False
         self._wake_engine = wake_engine
         self._up = Wakeup(wake_engine, self._tell)
-        self._on_news: Callable[[News], None] = _nobody
+        self._on_news: Callable[[NodeSnapshot], None] = _nobody
         self._loop = loop or new_loop()
         self._wake = wake_loop(self._loop)
         self._down = Wakeup(self._wake, self._take)
-        self.calls = Lines(me.group_id, wake_engine, self._wake)
+        self.calls = RpcTransport(me.group_id, wake_engine, self._wake)
         """Carries what the engines of the group say to each other."""
         self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, surroundings.clock)
-        self._units: deque[Unit] = deque()
+        self._units: deque[AppendRequest] = deque()
         self._question = 0
         self._wanted_op: OpNumber | None = None
         self._is_over = asyncio.Event()
         self._log: OpenedLog
-        self._errands: Errands
+        self._errands: SerialExecutor
         self._peers: Peers
         self._clocks: ClockWatch
         self._reporter: ChangeReporter
-        self._history_writer = Errands(surroundings.run_apart, self._wake, "fusee-history")
+        self._history_writer = SerialExecutor(surroundings.run_apart, self._wake, "fusee-history")
         self._leads = False
         self._measurements: Measurements | None = None
         self._opened: Future[int] = Future()
@@ -186,7 +186,7 @@ class NodeThread:
         """Keep up connections to these members, by slot."""
         self._wake(lambda: self._peers.call(addresses))
 
-    def attach(self, on_news: Callable[[News], None]) -> None:
+    def attach(self, on_news: Callable[[NodeSnapshot], None]) -> None:
         """Say who hears of news, on the engine's thread."""
         self._on_news = on_news
         self._up.ring()
@@ -216,7 +216,7 @@ class NodeThread:
         return not (thread.is_alive() or self._hangs)
 
     @property
-    def news(self) -> News:
+    def news(self) -> NodeSnapshot:
         """Where the node stands."""
         return self.node.news
 
@@ -250,11 +250,11 @@ class NodeThread:
         return self.node.replica.state.time_bounds
 
     @property
-    def decided(self) -> DecidedBatches:
+    def decided(self) -> CommittedBatchCache:
         """Decided batches that are in memory."""
         return self.node.decided
 
-    def order(self, unit: Unit) -> None:
+    def order(self, unit: AppendRequest) -> None:
         """Take groups. The engine appends no more than `STOP_STEPS_BYTES` ahead of the commits."""
         self._units.append(unit)
         self._down.ring()
@@ -278,7 +278,7 @@ class NodeThread:
         self._wake(lambda: self.node.mark(now_us))
 
     def made(self, store_op: int, checkpoint: Checkpoint) -> None:
-        """Any thread: the run store has come to a mark; see `StoreLine.made`."""
+        """Any thread: the run store has come to a mark; see `CheckpointWorker.made`."""
         store = self.node.store
         assert store is not None, "there is a run store"
         self._wake(lambda: store.made(store_op, checkpoint))
@@ -333,8 +333,8 @@ class NodeThread:
                 self.node.watched.saved_views = self._history_file.load()
             if self._shelf is not None:
                 self._serve(self._shelf)
-            self.handovers = HandoverLine(self.node, self._wake_engine, self._wake)
-            desk = MemberDesk(self._me, self.node, self.handovers)
+            self.handovers = HandoverBridge(self.node, self._wake_engine, self._wake)
+            desk = AdminHandler(self._me, self.node, self.handovers)
             self.requests = desk.requests
             self._peers = Peers(
                 self._me,
@@ -368,13 +368,15 @@ class NodeThread:
         """Join the group. The node sets its alarm from now on."""
         self.node.start(transport)
 
-    def _serve(self, shelf: Shelf) -> None:
+    def _serve(self, shelf: CheckpointStore) -> None:
         """Let others have checkpoints of this replica, and it have theirs."""
         node, wake = self.node, self._wake
-        self._errands = Errands(self._surroundings.run_apart, wake, "fusee-checkpoints")
-        node.store = StoreLine(shelf, self._errands.add, wake, node.on_store, node.on_failure)
+        self._errands = SerialExecutor(self._surroundings.run_apart, wake, "fusee-checkpoints")
+        node.store = CheckpointWorker(
+            shelf, self._errands.add, wake, node.on_store, node.on_failure
+        )
 
-    def _publish(self, news: News) -> None:
+    def _publish(self, news: NodeSnapshot) -> None:
         if news.stopped is not None:
             self._is_over.set()
         elif self._leads != (news.leading is not None):
@@ -443,5 +445,5 @@ def new_loop() -> asyncio.AbstractEventLoop:
     return asyncio.new_event_loop()
 
 
-def _nobody(news: News) -> None:
+def _nobody(news: NodeSnapshot) -> None:
     """No engine has taken its seat yet; it will find the newest news."""

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped
 from fusee.io.disk.submitter import MakeSubmitter, Submitter
-from fusee.io.wal.maintenance import Upkeep
-from fusee.io.wal.replica_open import open_member
-from fusee.vr.state import Limits, Timing
+from fusee.io.wal.maintenance import LogMaintenance
+from fusee.io.wal.replica_open import open_replica_log
+from fusee.vr.state import Limits, ProtocolTiming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
-    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
@@ -31,13 +31,13 @@ def _submitter_beside(device: Device, wake: Wake, clock: Clock) -> Submitter:
     return Submitter(device, wake, clock, is_owner_busy=False)
 
 
-class MemberLog:
+class ReplicaLogDriver:
     """Implements `node.node_thread.OpenedLog`. Made on the node's thread, with its loop running."""
 
     def __init__(
         self,
         device: Device,
-        surroundings: Surroundings,
+        surroundings: Environment,
         wake: Wake,
         on_space: Callable[[bool], None],
         *,
@@ -53,7 +53,7 @@ class MemberLog:
         self._device = device
         self._submitter = make_submitter(device, wake, surroundings.clock)
         limits = limits or Limits()
-        opened = open_member(
+        opened = open_replica_log(
             device,
             submitter=self._submitter,
             sizes=sizes,
@@ -63,9 +63,9 @@ class MemberLog:
         )
         self.reports = opened.reports
         self.storage = opened.log
-        self.state = opened.replica_state(surroundings.timing or Timing(), limits)
+        self.state = opened.replica_state(surroundings.timing or ProtocolTiming(), limits)
         self._on_space = on_space
-        self._upkeep = Upkeep(
+        self._upkeep = LogMaintenance(
             opened.log,
             asyncio.get_running_loop(),
             surroundings,

@@ -20,8 +20,8 @@ from fusee.base.errors import Overloaded
 from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
 from fusee.base.limits import WAITING_CALLS_MAX, WINDOW_BYTES_MAX
 from fusee.engine.commit_log import Following, Leading, Pressure, Stopped
-from fusee.node.channel import Unit
-from fusee.node.commit_log_base import EngineLog
+from fusee.node.channel import AppendRequest
+from fusee.node.commit_log_base import CommitLogBase
 from fusee.node.group_clock import GroupClock
 from fusee.vr.tickets import Tickets
 
@@ -31,13 +31,13 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.engine.commit_log import Role
     from fusee.log.batch import Batch
-    from fusee.node.channel import Below, News, Reached
+    from fusee.node.channel import NodeHandle, NodeSnapshot, Reached
 
 AtomicGroup = list[tuple[ShardId, bytes]]
 """What was appended under one ticket; `append_together` takes it again."""
 
 
-class Seat(EngineLog):
+class ReplicatedCommitLog(CommitLogBase):
     """Implements `engine.commitlog.CommitLog` over the node of a larger group.
 
     `news` is where the node stands when the seat is taken. What it holds as decided, the
@@ -48,7 +48,7 @@ class Seat(EngineLog):
     needs_seal = False
     """Each member's own log is sealed below."""
 
-    def __init__(self, below: Below, news: News, clock: Clock) -> None:
+    def __init__(self, below: NodeHandle, news: NodeSnapshot, clock: Clock) -> None:
         super().__init__(GroupClock(below, clock), news.ts_us)
         self.role: Role = news.following
         self.format_level = news.format_level
@@ -167,7 +167,7 @@ class Seat(EngineLog):
         self.batches_written += 1
         self.bytes_flushed += size_bytes
         self._handed.append((tickets.appended, size_bytes, groups))
-        self._below.order(Unit(self.reign, groups, size_bytes, self.recent_us))
+        self._below.order(AppendRequest(self.reign, groups, size_bytes, self.recent_us))
         return True
 
     def mark(self) -> bool:
@@ -188,7 +188,7 @@ class Seat(EngineLog):
 
     # ------------------------------------------------------------ news
 
-    def hear(self, news: News) -> None:
+    def hear(self, news: NodeSnapshot) -> None:
         """The node stands elsewhere: tell of commits, then of roles, each once (GN-3)."""
         if self.stopped is not None:
             return

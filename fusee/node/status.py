@@ -26,7 +26,7 @@ from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.log.superblock import Member
-    from fusee.vr.reconfig.learners import Wish
+    from fusee.vr.reconfig.learners import PendingTable
     from fusee.vr.state import ReplicaState
 
 LOGGER = logger("fusee.node")
@@ -34,7 +34,7 @@ MS = 1_000_000
 _ASKED_FOR = Cause.HANDOVER, Cause.OPERATOR, Cause.DECISION
 
 
-class Watched:
+class StatusTracker:
     """Notes of one node, taken on its thread."""
 
     def __init__(self, state: ReplicaState, clock: Clock) -> None:
@@ -165,7 +165,7 @@ class Watched:
             return ()
         return tuple(self._learner(guest.slot, wish) for guest in state.guests)
 
-    def _learner(self, guest: int, wish: Wish) -> PeerStatus:
+    def _learner(self, guest: int, wish: PendingTable) -> PeerStatus:
         heard_ns, durable_op = wish.heard_ns.get(guest), wish.durable.get(guest, -1)
         return PeerStatus(
             slot=guest - GUESTS_FROM,

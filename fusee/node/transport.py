@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
 
 
 class Transport(Protocol):
@@ -17,6 +17,6 @@ class Transport(Protocol):
         """Send a message now or never."""
         ...
 
-    def meet(self, table: Table, guests: tuple[Member, ...]) -> None:
+    def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
         """Speak with the members of this table from now on, and with guests."""
         ...

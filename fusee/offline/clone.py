@@ -26,7 +26,7 @@ from fusee.io.wal.clone import write_log
 from fusee.io.wal.files import NewGroup
 from fusee.store.catch_up import follow
 from fusee.store.checkpoint.export import Builder, checkpoint_at, only, read_chunks
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import doubt
 
@@ -36,20 +36,20 @@ if TYPE_CHECKING:
 
     from fusee.engine.projection.fold import RunKey
     from fusee.io.disk.file_device import FileDevice
-    from fusee.io.wal.read_only import Remains, WholeLog
+    from fusee.io.wal.read_only import ReadOnlyLog, WholeLog
     from fusee.log.batch import Batch
     from fusee.log.superblock import Checkpoint, Origin
     from fusee.store.database import Database
 
 
-class Copied(msgspec.Struct, frozen=True):
+class CloneResult(msgspec.Struct, frozen=True):
     """A directory that was made."""
 
     path: Path
     group_id: bytes
 
 
-def cover(source: Path, remains: Remains) -> Remains:
+def cover(source: Path, remains: ReadOnlyLog) -> ReadOnlyLog:
     """Let nothing be missed in a log that is damaged and in the run store beside it."""
     if remains.begin.op and remains.log.damaged:
         with (
@@ -62,7 +62,7 @@ def cover(source: Path, remains: Remains) -> Remains:
     return remains
 
 
-def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> Copied:
+def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> CloneResult:
     """Make a directory of the log of another one, and of its run store where that is needed.
 
     Raises `DirectoryRefused` where the run store cannot be used, and as `create_directory`.
@@ -84,11 +84,11 @@ def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> C
 
 def copy_log(
     path: Path, batches: Iterable[Batch], origin: Origin, shard_count: int, *, format_level: int
-) -> Copied:
+) -> CloneResult:
     """Make a directory with these batches, whole or not at all. Raises as `create_directory`."""
     new = _new_group(origin, shard_count, format_level)
     create_directory(path, partial(write_log, new=new, batches=batches))
-    return Copied(path, new.group_id)
+    return CloneResult(path, new.group_id)
 
 
 def copy_store(
@@ -99,7 +99,7 @@ def copy_store(
     keys: Collection[RunKey] | None = None,
     *,
     format_level: int = NEWEST_LEVEL,
-) -> Copied:
+) -> CloneResult:
     """Make a directory with all or some runs of a store, and a log that begins behind them.
 
     Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
@@ -114,7 +114,7 @@ def copy_store(
         write_log(device, msgspec.structs.replace(new, begins_at=begins_at), ())
 
     create_directory(path, fill)
-    return Copied(path, new.group_id)
+    return CloneResult(path, new.group_id)
 
 
 def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
@@ -131,7 +131,7 @@ def _build(
     directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
 ) -> Checkpoint:
     """Build the run store of another group, durable, and return where it is."""
-    builder = Builder(FilePlace(directory))
+    builder = Builder(FileLocation(directory))
     try:
         for data in read_chunks(store.connection):
             builder.add(data if keys is None else only(data, keys))

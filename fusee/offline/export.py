@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
-from fusee.engine.run_state import Run, records_of
+from fusee.engine.run_state import RunState, records_of
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 
-class Exported(msgspec.Struct, frozen=True):
+class ExportResult(msgspec.Struct, frozen=True):
     """What a sample holds. `workflows`: how many runs of each, by name and version.
 
     `commit_op`: the batch of the source's log as of which all of them are taken.
@@ -42,14 +42,14 @@ class Exported(msgspec.Struct, frozen=True):
     commit_op: int
 
 
-def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
+def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
     """Write a sample of the runs in `source` to the new directory `target`.
 
     The source is only read; an engine may have it open. Raises as
     `OfflineDirectory.ask` and `create_directory`.
     """
 
-    def copy(found: OfflineRuns) -> tuple[list[Seen], int]:
+    def copy(found: OfflineRuns) -> tuple[list[RunSummary], int]:
         chosen = choose(_standing_alone(found.table), runs_max)
         keys = {(run.workflow_id, run.ordinal) for run in chosen}
         superblock = found.superblock
@@ -67,17 +67,19 @@ def export_sample(source: Path, target: Path, runs_max: int) -> Exported:
     chosen, commit_op = OfflineDirectory(source).ask(copy)
     workflows = Counter(f"{run.workflow}@{run.version}" for run in chosen)
     open_count = sum(run.is_open for run in chosen)
-    return Exported(str(target), dict(workflows), len(chosen) - open_count, open_count, commit_op)
+    return ExportResult(
+        str(target), dict(workflows), len(chosen) - open_count, open_count, commit_op
+    )
 
 
-def _standing_alone(table: RunTable) -> Iterator[Run | Finished]:
+def _standing_alone(table: RunTable) -> Iterator[RunState | Finished]:
     """Leave out runs that still need the one before them (CN-3): their code has not begun."""
     for run in table.all():
-        if not (isinstance(run, Run) and missing_signals(table, run, signals_in(run)[0])):
+        if not (isinstance(run, RunState) and missing_signals(table, run, signals_in(run)[0])):
             yield run
 
 
-class Seen(NamedTuple):
+class RunSummary(NamedTuple):
     """What is remembered of a run while all are looked at: journals would not find room."""
 
     at_us: int
@@ -88,14 +90,14 @@ class Seen(NamedTuple):
     is_open: bool
 
 
-def choose(runs: Iterable[Run | Finished], runs_max: int) -> list[Seen]:
+def choose(runs: Iterable[RunState | Finished], runs_max: int) -> list[RunSummary]:
     """Return runs that differ: of each workflow, version and position reached the newest first."""
-    alike: defaultdict[tuple[str, str, int], list[Seen]] = defaultdict(list)
+    alike: defaultdict[tuple[str, str, int], list[RunSummary]] = defaultdict(list)
     for run in runs:
         started = run.facts()
         names = started.workflow, started.version
         is_open = run.closed_status is None
-        seen = Seen(started.at_us, run.workflow_id, run.ordinal, *names, is_open)
+        seen = RunSummary(started.at_us, run.workflow_id, run.ordinal, *names, is_open)
         newest = alike[*names, _position(run)]
         if len(newest) < runs_max:
             heappush(newest, seen)
@@ -105,15 +107,15 @@ def choose(runs: Iterable[Run | Finished], runs_max: int) -> list[Seen]:
     return list(islice(chain.from_iterable(map(_in_turns, ranks)), runs_max))
 
 
-def _in_turns(runs: Iterable[Seen | None]) -> Iterator[Seen]:
+def _in_turns(runs: Iterable[RunSummary | None]) -> Iterator[RunSummary]:
     """Return the newest run of each workflow and version, then the next of each."""
-    of_code: defaultdict[tuple[str, str], list[Seen]] = defaultdict(list)
+    of_code: defaultdict[tuple[str, str], list[RunSummary]] = defaultdict(list)
     for run in sorted(filter(None, runs), reverse=True):
         of_code[run.workflow, run.version].append(run)
     return filter(None, chain.from_iterable(zip_longest(*of_code.values())))
 
 
-def _position(run: Run | Finished) -> int:
+def _position(run: RunState | Finished) -> int:
     """Return how many operations the code of a run has called."""
     records = chain.from_iterable(records_of(run))
     return sum(isinstance(record, Scheduled | Drawn) for record in records)

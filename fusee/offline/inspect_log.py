@@ -11,13 +11,13 @@ import msgspec
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError
 from fusee.io.disk.lock_holder import find_holder
 from fusee.log import superblock as sb
-from fusee.log.recovery.replica_scan import MemberScan
+from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import segment_name, segment_number
 from fusee.offline.directory import look_at
 from fusee.offline.runs import check_log_covers_store
 from fusee.store.read_only_copy import open_copy
-from fusee.store.validation import NotBelieved
+from fusee.store.validation import StoreRejected
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -112,7 +112,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
 def _of_member(
     path: Path, device: FileDevice, superblock: Superblock, reports: list[str]
 ) -> LogFacts:
-    member = MemberScan(device.read, device.files(), superblock)
+    member = ReplicaScan(device.read, device.files(), superblock)
     end = member.run()
     segments = [_segment(header, None) for header in member.headers]
     log = member.content.log
@@ -156,7 +156,7 @@ def _rebuilding(path: Path, superblock: Superblock, begin_op: int, end: LogEnd) 
     try:
         with closing(open_copy(path, superblock, begin_op)) as store:
             applied_op = store.state.applied_op
-    except NotBelieved as refusal:
+    except StoreRejected as refusal:
         if refusal.is_unwritten or not end.op:
             return []  # It goes on from there.
         # A copy is refused as if the log began later: of all that is said only the reason holds.

@@ -24,7 +24,7 @@ from fusee.log.superblock import BatchId, Superblock
 from fusee.offline.directory import look_at
 from fusee.store.catch_up import follow
 from fusee.store.database import Database
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.read_only_copy import open_copy
 from fusee.store.reader import Reader
 from fusee.store.validation import open_database
@@ -111,7 +111,7 @@ def _read(
         except DirectoryRefused:
             if superblock.base.op:
                 raise
-    store = open_database(MemoryPlace(), superblock.group_id, base_op=0)
+    store = open_database(MemoryLocation(), superblock.group_id, base_op=0)
     reports += _follow(store, device, superblock)
     return OfflineRuns(superblock, store, tuple(reports))
 

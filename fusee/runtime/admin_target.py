@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.socket.server import AdminServer
-    from fusee.runtime.lifecycle import Life
+    from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
 LOGGER = logger("fusee.admin")
@@ -30,7 +30,7 @@ LOGGER = logger("fusee.admin")
 class OwnerTarget:
     """Implements `admin.handler.AdminTarget`: all calls go through the engine's client."""
 
-    def __init__(self, life: Life) -> None:
+    def __init__(self, life: Runtime) -> None:
         self._life = life
 
     def check_usable(self) -> None:
@@ -89,7 +89,7 @@ class OwnerTarget:
         )
 
 
-def serve(life: Life, directory: Path) -> AdminServer | None:
+def serve(life: Runtime, directory: Path) -> AdminServer | None:
     """Listen in the directory. What goes wrong is reported and never keeps an engine closed."""
     # Loaded here: an engine in memory has no socket and need not pay for one.
     from fusee.admin.socket.address import SOCKET_FILE

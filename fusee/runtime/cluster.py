@@ -15,7 +15,7 @@ from fusee.base.names import LABEL
 from fusee.io.net.tls import Tls, TlsFiles
 from fusee.runtime.config import tls_files_of
 from fusee.vr.quorum import GROUP_SIZES
-from fusee.vr.state import Timing
+from fusee.vr.state import ProtocolTiming
 
 
 class Cluster:
@@ -106,10 +106,12 @@ class Cluster:
         return None if self.tls_files is None else Tls(self.tls_files)
 
 
-def _timing(silence: str | timedelta | float, limit: str | timedelta | float | None) -> Timing:
+def _timing(
+    silence: str | timedelta | float, limit: str | timedelta | float | None
+) -> ProtocolTiming:
     silence_ns = _timeout_ns("silence_timeout", silence)
     if limit is None:
-        limit_ns = max(silence_ns, Timing().silence_max_ns)
+        limit_ns = max(silence_ns, ProtocolTiming().silence_max_ns)
     else:
         limit_ns = _timeout_ns("max_silence_timeout", limit)
     if limit_ns < silence_ns:
@@ -117,7 +119,9 @@ def _timing(silence: str | timedelta | float, limit: str | timedelta | float | N
             f"max_silence_timeout={limit!r} is shorter than silence_timeout={silence!r}; make them"
             " equal to turn back-off off"
         )
-    return Timing(silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns)
+    return ProtocolTiming(
+        silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns
+    )
 
 
 def _timeout_ns(name: str, value: str | timedelta | float) -> int:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import EngineStopped, NotPrimary
 
 if TYPE_CHECKING:
-    from fusee.client.local import Client
+    from fusee.client.local import LocalDispatcher
     from fusee.runtime.backends.engine_node import EngineNode
 
 FLUSH_S_MIN = 0.5
@@ -19,7 +19,7 @@ WAITS = 20
 end, uses up one of them however long it takes: that is not the disk's doing."""
 
 
-async def flush_rest(node: EngineNode, client: Client, timeout_s: float) -> None:
+async def flush_rest(node: EngineNode, client: LocalDispatcher, timeout_s: float) -> None:
     """Write what is left. A disk that fails or hangs now must not keep close from returning."""
     part_s, waits = max(FLUSH_S_MIN, timeout_s) / WAITS, 0
     with suppress(EngineStopped, NotPrimary):

@@ -16,7 +16,7 @@ GATHER_NS = 10_000_000
 """No later than this behind the last one an iteration ends with a flush, whatever waits."""
 
 
-class Gathering:
+class FlushCoalescer:
     """Says at the end of each iteration whether its groups wait for those of the next."""
 
     __slots__ = ("_flushed_ns", "_monotonic_ns", "turns")

@@ -1,6 +1,6 @@
 """An engine's vitals, from before it is opened until after it is closed.
 
-Whoever asks has an `Observer` of its own, on its own thread. It reads what the engine and the
+Whoever asks has an `HealthMonitor` of its own, on its own thread. It reads what the engine and the
 node publish, and leaves no trace there.
 """
 
@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.health.apply_lag import Trail
+from fusee.admin.health.apply_lag import ApplyLagTracker
 from fusee.admin.health.checks import Certificate, Stage, Vitals
-from fusee.runtime.loop_probe import Pulse
+from fusee.runtime.loop_probe import LoopProbe
 from fusee.vr.status import Condition
 
 if TYPE_CHECKING:
@@ -22,23 +22,27 @@ if TYPE_CHECKING:
     from fusee.engine.roles import Roles
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
-    from fusee.runtime.backends.standalone import Opening
-    from fusee.runtime.lifecycle import Life
+    from fusee.runtime.backends.standalone import OpenParameters
+    from fusee.runtime.lifecycle import Runtime
     from fusee.vr.status import NodeStatus
 
 
-class Observer:
+class HealthMonitor:
     """Looks at one engine for one who asks. All calls come from one thread."""
 
     def __init__(
-        self, opening: Opening, life: Callable[[], Life | None], clock: Clock, wake: Wake | None
+        self,
+        opening: OpenParameters,
+        life: Callable[[], Runtime | None],
+        clock: Clock,
+        wake: Wake | None,
     ) -> None:
         """`wake` reaches the application's loop; None for who is on it."""
         self._opening = opening
         self._life = life
         self._clock = clock
-        self._pulse = Pulse(wake, clock) if wake is not None else None
-        self._trail = Trail()
+        self._pulse = LoopProbe(wake, clock) if wake is not None else None
+        self._trail = ApplyLagTracker()
 
     def look(self) -> Vitals:
         """Return how the engine is now."""
@@ -80,7 +84,7 @@ def _certificate_of(tls: Tls) -> Certificate:
     return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected)
 
 
-def _why_stopped(life: Life, status: NodeStatus | None) -> str:
+def _why_stopped(life: Runtime, status: NodeStatus | None) -> str:
     """The node's own word comes first: the loop on which the engine hears of it may hang."""
     if life.stopped is not None:
         return repr(life.stopped)

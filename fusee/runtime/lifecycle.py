@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped
 from fusee.base.logging import logger
-from fusee.client.local import Client
+from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
 from fusee.engine.ops.step import keep_arrived
-from fusee.engine.residency.takeover import Waking
-from fusee.engine.run_state import Run
+from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.run_state import RunState
 from fusee.executor.attempt import tell_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
@@ -32,23 +32,23 @@ from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.standalone import Assemble, Assembly
 from fusee.runtime.final_flush import flush_rest
-from fusee.runtime.flush_coalescer import Gathering
+from fusee.runtime.flush_coalescer import FlushCoalescer
 from fusee.runtime.loader import Loader
 from fusee.runtime.pump import Pump
 from fusee.runtime.service_list import metrics_service, services_of
-from fusee.runtime.tick_scheduler import Housekeeping
+from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import emit
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.base.measurements import Measurements
-    from fusee.io.host.environment import Surroundings
-    from fusee.runtime.backends.roles import Member
+    from fusee.io.host.environment import Environment
+    from fusee.runtime.backends.roles import RoleController
     from fusee.runtime.backends.standalone import Membership
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.service import Service
-    from fusee.runtime.store_sync.feeder import Filing
+    from fusee.runtime.store_sync.feeder import StoreFeeder
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
@@ -56,16 +56,16 @@ RUNS_BACK_MAX = 50
 """How many runs of the store one iteration brings back, when the engine has been opened."""
 
 
-class Life:
+class Runtime:
     """Everything that exists while an engine is open."""
 
     client: Caller
     """Takes the calls of this engine, whoever answers them."""
-    here: Client
+    here: LocalDispatcher
     """Answers them, where this engine leads."""
     core: Core
     pump: Pump
-    housekeeping: Housekeeping
+    housekeeping: TickScheduler
     runner: StepRunner
     assembly: Assembly
 
@@ -75,7 +75,7 @@ class Life:
         assemble: Assemble,
         registry: Registry,
         config: EngineConfig,
-        surroundings: Surroundings,
+        surroundings: Environment,
         *,
         has_admin: bool,
     ) -> None:
@@ -87,9 +87,9 @@ class Life:
         self.has_admin = has_admin
         self.stopped: BaseException | None = None
         self._assemble = assemble
-        self.member: Member | None = None
+        self.member: RoleController | None = None
         """The engine's part in its group; None where nobody else can lead."""
-        self.filing: Filing | None = None
+        self.filing: StoreFeeder | None = None
         self.services: list[Service] = []
         """Those that have started, in that order."""
         self.wants_metrics = False
@@ -137,7 +137,7 @@ class Life:
 
     def _go_on(self) -> None:
         """Let the open runs go on; a member's do when it leads."""
-        waking = self.core.waking = Waking(self.core, None)
+        waking = self.core.waking = TakeoverReplay(self.core, None)
         self.core.parking.begin()
         waking.go_on()
 
@@ -168,7 +168,7 @@ class Life:
         )
         self.runner.bind(self.core)
         membership = assembly.membership
-        self.here = self.client = Client(
+        self.here = self.client = LocalDispatcher(
             self.core,
             loop,
             self.check_usable if membership is None else self._check_leads,
@@ -185,9 +185,9 @@ class Life:
     def _join(self, membership: Membership) -> None:
         """Follow the group, and let calls travel to whoever leads it."""
         # Loaded here: an engine that is alone need not pay for it.
-        from fusee.runtime.backends.roles import Member
+        from fusee.runtime.backends.roles import RoleController
 
-        self.member = Member(
+        self.member = RoleController(
             self.here,
             membership,
             self.registry,
@@ -208,14 +208,14 @@ class Life:
             assembly.node,
             steps_in_flight=self.runner.in_flight,
             yield_gil=assembly.yield_gil,
-            gathering=None if assembly.node.is_instant else Gathering(surroundings.clock),
+            gathering=None if assembly.node.is_instant else FlushCoalescer(surroundings.clock),
             seal_delay_s=assembly.seal_delay_s,
             clock_look_s=surroundings.clock_look_s,
             turns_max=surroundings.turns_max,
             on_turned=self._turned,
         )
         self.core.wake = self.pump.wake
-        self.housekeeping = Housekeeping(
+        self.housekeeping = TickScheduler(
             self.loop, assembly.node, partial(self.pump.guarded, self._tick_services)
         )
         assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
@@ -356,7 +356,7 @@ class Life:
             self.runner.stop()
             # Runs replayed only to be asked something are in no table, but wait for a turn.
             for run in [*self.core.table.in_memory(), *self.core.ready]:
-                if isinstance(run, Run):
+                if isinstance(run, RunState):
                     self.core.unload(run)
             self.core.unwind_some(len(self.core.detached))
             self.core.gate.shut_for_good()

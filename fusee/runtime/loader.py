@@ -16,14 +16,14 @@ from fusee.sdk.activation import Activation, LegacyActivation
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import Program
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import RunFacts
     from fusee.sdk.ops.search import Described
     from fusee.sdk.registry import Registry
 
 
-def _no_code(registry: Registry, run: Run, facts: RunFacts) -> Held:
+def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Held:
     versions = ", ".join(registry.versions(facts.workflow)) or "none"
     return Held(
         NO_CODE,
@@ -49,7 +49,7 @@ class Loader:
         self.entropy = entropy
         self._python = python
 
-    def load(self, run: Run, machine: Machine) -> Program | Held:
+    def load(self, run: RunState, machine: Machine) -> Program | Held:
         """Return the code of a run before its first turn, or why the run is held."""
         facts = machine.facts
         workflow = self._registry.find(facts.workflow, facts.version)
@@ -63,13 +63,15 @@ class Loader:
         """Return the time of the group."""
         return self._core_of().log.now_us()
 
-    def stage(self, run: Run, position: int, target_id: str, name: str, payload: bytes) -> None:
+    def stage(
+        self, run: RunState, position: int, target_id: str, name: str, payload: bytes
+    ) -> None:
         """Add a signal for another run to the present turn."""
         stage(self._core_of(), run, position, target_id, name, payload)
 
     def begin_next(
         self,
-        run: Run,
+        run: RunState,
         search: Described,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],

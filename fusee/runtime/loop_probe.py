@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
 
 
-class Pulse:
+class LoopProbe:
     """Asks a loop, from another thread, whether it still turns."""
 
     def __init__(self, wake: Wake, clock: Clock) -> None:

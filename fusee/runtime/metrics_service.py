@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.base.measurements import DiskUsage, Measurements
-from fusee.engine.list_types import NO_CODE, Wanted
+from fusee.engine.list_types import NO_CODE, ListRequest
 from fusee.engine.meter import Meter
 from fusee.io.host.background import StillWorking
 from fusee.log.batch import BatchKind, sections
@@ -29,14 +29,14 @@ from fusee.runtime.service import Service
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from fusee.runtime.lifecycle import Life
+    from fusee.runtime.lifecycle import Runtime
 
 TIMER_S = 0.25
 DISK_EVERY_S = 10.0
 HELD_PAUSE_S_MIN, HELD_PAUSE_S_MAX = 1.0, 60.0
 HELD_PAUSE_FACTOR = 20
 """A count of held runs may read every open run. The pause after it is this many times as long."""
-_WITHOUT_CODE = Wanted(f"held = '{NO_CODE}' GROUP BY workflow")
+_WITHOUT_CODE = ListRequest(f"held = '{NO_CODE}' GROUP BY workflow")
 
 
 class MetricsService(Service):
@@ -44,7 +44,7 @@ class MetricsService(Service):
 
     _timer: asyncio.TimerHandle
 
-    def __init__(self, life: Life) -> None:
+    def __init__(self, life: Runtime) -> None:
         self._life = life
         self._measurements = Measurements(name for name, _ in life.registry.code)
         self._meter = Meter(

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.runtime.backends.engine_node import EngineNode
-    from fusee.runtime.flush_coalescer import Gathering
+    from fusee.runtime.flush_coalescer import FlushCoalescer
 
 Args = TypeVarTuple("Args")
 
@@ -44,7 +44,7 @@ class Pump:
         *,
         steps_in_flight: Sized,
         yield_gil: Callable[[], None] | None,
-        gathering: Gathering | None,
+        gathering: FlushCoalescer | None,
         seal_delay_s: float,
         clock_look_s: float,
         turns_max: int,
@@ -164,7 +164,7 @@ class Pump:
             self._arm_seal(self._seal_delay_s)
         self._on_turned()
 
-    def _gathers(self, gathering: Gathering, turns_left: int) -> bool:
+    def _gathers(self, gathering: FlushCoalescer, turns_left: int) -> bool:
         """Return whether to leave this round's groups to the next flush (GN-11)."""
         can_turn = not (self._core.draining or self._node.is_full)
         turns_ahead = len(self._core.ready) if can_turn else 0

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
-from fusee.io.wal.maintenance import Upkeep
+from fusee.io.wal.maintenance import LogMaintenance
 from fusee.runtime.admin_target import OwnerTarget, serve
 from fusee.runtime.service import Service
-from fusee.runtime.store_sync.backpressure import Slowing
-from fusee.runtime.store_sync.feeder import Filing
-from fusee.runtime.store_sync.marks import Marking
+from fusee.runtime.store_sync.backpressure import StoreBackpressure
+from fusee.runtime.store_sync.feeder import StoreFeeder
+from fusee.runtime.store_sync.marks import MarkScheduler
 from fusee.runtime.watchdog import Watchdog
 from fusee.sdk.current import CURRENT
 from fusee.telemetry import has_provider
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.node.admin.request_bridge import RequestBridge
-    from fusee.runtime.backends.roles import Member
-    from fusee.runtime.lifecycle import Life
-    from fusee.runtime.store_sync.startup import Stored
+    from fusee.runtime.backends.roles import RoleController
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.store_sync.startup import OpenedStore
 
 
-def services_of(life: Life) -> list[Service]:
+def services_of(life: Runtime) -> list[Service]:
     """Return the services of an engine whose core is wired, in the order in which they start."""
     assembly, config = life.assembly, life.config
     services: list[Service] = [WorkerProcessService(life.runner)]
@@ -55,7 +55,7 @@ def services_of(life: Life) -> list[Service]:
     return services
 
 
-def metrics_service(life: Life) -> Service:
+def metrics_service(life: Runtime) -> Service:
     """Return the service that measures an engine. Most engines never import it."""
     from fusee.runtime.metrics_service import MetricsService
 
@@ -81,7 +81,7 @@ class WorkerProcessService(Service):
 class FollowerService(Service):
     """Follows the group for a member without a run store; `RunStoreService` does it otherwise."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: RoleController) -> None:
         self._member = member
 
     def tick(self) -> None:
@@ -91,9 +91,9 @@ class FollowerService(Service):
 class RunStoreService(Service):
     """Keeps the run store up to date, and a backup's run table with it."""
 
-    _filing: Filing
+    _filing: StoreFeeder
 
-    def __init__(self, life: Life, stored: Stored) -> None:
+    def __init__(self, life: Runtime, stored: OpenedStore) -> None:
         self._life = life
         self._first_store = stored
 
@@ -118,17 +118,17 @@ class RunStoreService(Service):
         finally:
             self._life.assembly.withhold_for(self._filing.store)
 
-    def _exchange_store(self, member: Member) -> None:
+    def _exchange_store(self, member: RoleController) -> None:
         """The group has moved on without this replica: go on with the store of another one."""
         self._filing.close(is_replaced=True)
         stored = self._life.assembly.exchange_store()
         member.roles.begin_anew(stored.index)
         self._feed(stored)
 
-    def _feed(self, stored: Stored) -> None:
+    def _feed(self, stored: OpenedStore) -> None:
         life = self._life
         assembly, node, member, loop = life.assembly, life.assembly.node, life.member, life.loop
-        self._filing = life.filing = Filing(
+        self._filing = life.filing = StoreFeeder(
             life.core,
             stored,
             loop,
@@ -138,10 +138,12 @@ class RunStoreService(Service):
             code=life.registry.code,
             read=node.read,
             known_op=(lambda: node.committed_op) if member is None else member.roles.storable_op,
-            slowing=Slowing(loop, node.slow, assembly.note_stuck),
+            slowing=StoreBackpressure(loop, node.slow, assembly.note_stuck),
             on_savepoint=assembly.note_savepoint,
             at_mark=partial(assembly.come_to_mark, stored.store_op),
-            marking=Marking(node, stored.index, loop, assembly.mark_bytes, assembly.wants_mark),
+            marking=MarkScheduler(
+                node, stored.index, loop, assembly.mark_bytes, assembly.wants_mark
+            ),
             is_ours=life.is_ours,
         )
         life.here.finding = self._filing.finding
@@ -150,8 +152,8 @@ class RunStoreService(Service):
 class LogMaintenanceService(Service):
     """Prepares segments of a standalone log, and watches the free space of its disk."""
 
-    def __init__(self, life: Life) -> None:
-        self._upkeep = Upkeep(
+    def __init__(self, life: Runtime) -> None:
+        self._upkeep = LogMaintenance(
             life.assembly.log,
             life.loop,
             life.surroundings,
@@ -172,7 +174,7 @@ class WatchdogService(Service):
 
     _watchdog: Watchdog
 
-    def __init__(self, life: Life, blocked_after_s: float) -> None:
+    def __init__(self, life: Runtime, blocked_after_s: float) -> None:
         self._life = life
         self._blocked_after_s = blocked_after_s
 
@@ -189,7 +191,7 @@ class WatchdogService(Service):
 class AdminSocketService(Service):
     """Answers the `fusee` command at `owner.sock`."""
 
-    def __init__(self, life: Life, directory: Path) -> None:
+    def __init__(self, life: Runtime, directory: Path) -> None:
         self._life = life
         self._directory = directory
         self._server: AdminServer | None = None
@@ -210,7 +212,7 @@ class AdminSocketService(Service):
 class RemoteRequestService(Service):
     """Answers `fusee runs --seed`, whose requests come in at the replica's port."""
 
-    def __init__(self, life: Life, bridge: RequestBridge) -> None:
+    def __init__(self, life: Runtime, bridge: RequestBridge) -> None:
         self._life = life
         self._bridge = bridge
 
@@ -221,7 +223,7 @@ class RemoteRequestService(Service):
 class TelemetryService(Service):
     """Reports calls, step attempts and runs to the application's OpenTelemetry provider."""
 
-    def __init__(self, life: Life) -> None:
+    def __init__(self, life: Runtime) -> None:
         # Imported here: these modules need OpenTelemetry, which is an extra.
         from fusee.telemetry.calls import TracingCaller
         from fusee.telemetry.runs import RunTelemetry

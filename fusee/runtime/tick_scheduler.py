@@ -24,7 +24,7 @@ DUE_BYTES = 128 * KIB
 """Less than the smallest batches fill in the node's cache, so the store is fed from memory."""
 
 
-class Housekeeping:
+class TickScheduler:
     """Call `work` when it is due. Not thread-safe: use it on the application's loop."""
 
     __slots__ = ("_due_bytes", "_loop", "_node", "_timer", "_work")

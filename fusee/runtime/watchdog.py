@@ -16,13 +16,13 @@ import threading
 from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
-from fusee.runtime.loop_probe import Pulse
+from fusee.runtime.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import Run
-    from fusee.engine.turn_monitor import TurnWatch
-    from fusee.io.host.environment import Surroundings
+    from fusee.engine.run_state import RunState
+    from fusee.engine.turn_monitor import TurnMonitor
+    from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
 
 LOGGER = logger("fusee")
@@ -42,8 +42,8 @@ class Watchdog:
 
     def __init__(
         self,
-        watch: TurnWatch,
-        surroundings: Surroundings,
+        watch: TurnMonitor,
+        surroundings: Environment,
         blocked_after_s: float,
         wake: Wake,
     ) -> None:
@@ -52,7 +52,7 @@ class Watchdog:
         self._blocked_after_ns = round(blocked_after_s * 1e9)
         self._owner = threading.get_ident()
         self._warned = -1
-        self._pulse = Pulse(wake, surroundings.clock)
+        self._pulse = LoopProbe(wake, surroundings.clock)
         self._silent_looks = 0
         self._places_told: set[str] = set()
         self._looking = surroundings.look_aside(
@@ -103,7 +103,7 @@ class Watchdog:
         )
 
 
-def _text(run: Run, took_s: float, where: str, stack: str) -> str:
+def _text(run: RunState, took_s: float, where: str, stack: str) -> str:
     at = f" at {where}" if where else ""
     return (
         f"run {run.key} has blocked the event loop for {took_s:.1f} s{at}; {MOVE_IT}\n{stack}"

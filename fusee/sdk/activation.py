@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from fusee.base.errors import CodeError, DecodeError, FuseeError, ReadOnlyViolation
 from fusee.base.format_levels import FormatLevel, call_at_level
-from fusee.engine.program import UNDECODED, Arrival, Ending, PendingOp
+from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import GONE
@@ -41,7 +41,7 @@ from fusee.sdk.unawaited import note_begun
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.record.kinds import Started
     from fusee.sdk.step import StepOptions, StepSpec
@@ -67,13 +67,15 @@ class RunServices(Protocol):
         """Return the time of the group."""
         ...
 
-    def stage(self, run: Run, position: int, target_id: str, name: str, payload: bytes) -> None:
+    def stage(
+        self, run: RunState, position: int, target_id: str, name: str, payload: bytes
+    ) -> None:
         """Add a signal for another run to the present turn. Raises what the sender shall see."""
         ...
 
     def begin_next(
         self,
-        run: Run,
+        run: RunState,
         search: Described,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
@@ -104,13 +106,13 @@ class Activation:
     """
 
     def __init__(
-        self, workflow: Workflow[Any, Any], machine: Machine, run: Run, services: RunServices
+        self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
     ) -> None:
         self.machine = machine
         self.format_level = machine.facts.format_level
         """The level at which the run was started."""
         machine.locate = call_site
-        self.ending: Ending | None = None
+        self.ending: RunOutcome | None = None
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
         self.said: list[tuple[int, str]] = []
@@ -179,7 +181,7 @@ class Activation:
         if self._main.done() or self.loop.errors or self.continued_at is not None:
             self._after_turn()
 
-    def deliver(self, arrival: Arrival) -> None:
+    def deliver(self, arrival: OpResult) -> None:
         """Hand over one outcome and run the code until it waits again."""
         op = self.pending.pop(arrival.position, None)
         if op is None:
@@ -201,7 +203,7 @@ class Activation:
         if self._main.done() or loop.errors or self.continued_at is not None:
             self._after_turn()
 
-    def _arrive(self, op: AnyOp, arrival: Arrival) -> bool:
+    def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
         """Settle an operation from its record; False when the record does not fit the code."""
         token = replayed_module.set(self._workflow.__module__)
         try:
@@ -243,13 +245,13 @@ class Activation:
             return
         called = Called.raised(error, rest_site(error))
         hold = self._workflow.hold_reason(error)
-        self.ending = Ending(Status.FAILED, encode_failure(error), called, hold)
+        self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)
 
-    def _returned(self, value: Any) -> Ending:
+    def _returned(self, value: Any) -> RunOutcome:
         if (site := self.continued_at) is not None:
             return continue_as_new.ending_of(value, site, self._unseen)
         payload = self._workflow.signature.result_codec.encode(value)
-        return Ending(Status.COMPLETED, payload, _RETURNED)
+        return RunOutcome(Status.COMPLETED, payload, _RETURNED)
 
     def rest(self) -> Called:
         """Say what the code does now: waits for what, returned, or raised what."""
@@ -393,7 +395,7 @@ class Activation:
         if recorded.outcome == Outcome.VALUE:
             set_result(op, None)
         else:
-            op.arrive(Arrival(position, Outcome.FAILURE, recorded.payload))
+            op.arrive(OpResult(position, Outcome.FAILURE, recorded.payload))
         return op
 
     def call_continue(
@@ -491,7 +493,7 @@ class LegacyActivation(Activation):
         self.loop.semantics = semantics_of(self.format_level, self.machine.facts.python)
         call_at_level(self.format_level, super().begin, input_payload)
 
-    def deliver(self, arrival: Arrival) -> None:
+    def deliver(self, arrival: OpResult) -> None:
         """Hand over one outcome and run the code until it waits again."""
         call_at_level(self.format_level, super().deliver, arrival)
 

@@ -12,7 +12,7 @@ from fusee.sdk.source import definition_site, rest_site
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.engine.program import Ending
+    from fusee.engine.program import RunOutcome
     from fusee.loop.workflow_loop import WorkflowLoop
     from fusee.sdk.workflow import Workflow
 
@@ -37,7 +37,7 @@ def is_over(error: BaseException | None, workflow: Workflow[Any, Any], loop: Wor
 
 
 def rest_of(
-    ending: Ending | None, pending: Mapping[int, Any], main: Any, fn: Callable[..., Any]
+    ending: RunOutcome | None, pending: Mapping[int, Any], main: Any, fn: Callable[..., Any]
 ) -> Called:
     """Say what the code does now: waits for what, returned, or raised what."""
     if ending is not None:

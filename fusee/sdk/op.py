@@ -10,7 +10,7 @@ from contextvars import copy_context
 from typing import Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
-from fusee.engine.program import UNDECODED, Arrival
+from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
@@ -142,7 +142,7 @@ class Op(WorkflowFuture[T]):
         result: T = value
         return result
 
-    def arrive(self, arrival: Arrival) -> None:
+    def arrive(self, arrival: OpResult) -> None:
         """The operation has its outcome. Raises `DecodeError` when a recorded one does not fit."""
         failed, value = self._read(arrival)
         if not self.cancelled():
@@ -156,7 +156,7 @@ class Op(WorkflowFuture[T]):
             if not waiter.done():
                 waiter.set_result(None)
 
-    def _read(self, arrival: Arrival) -> tuple[bool, Any]:
+    def _read(self, arrival: OpResult) -> tuple[bool, Any]:
         """Return whether the outcome is an exception, and the exception or value."""
         if arrival.outcome is Outcome.TIMED_OUT:
             if self.default is NO_DEFAULT:
@@ -178,7 +178,7 @@ class WaitOp(Op[T]):
     unseen: Unseen
     _signal: int
 
-    def arrive(self, arrival: Arrival) -> None:
+    def arrive(self, arrival: OpResult) -> None:
         """The wait is over."""
         is_awaited = bool(cast("Any", self)._callbacks)
         super().arrive(arrival)
@@ -280,7 +280,7 @@ class TimerOp:
         self.fire = fire
         self.cancel_requested = False
 
-    def arrive(self, arrival: Arrival) -> None:
+    def arrive(self, arrival: OpResult) -> None:
         """The time has come."""
         assert arrival.outcome is Outcome.VALUE, "a timer brings nothing but its time"
         self.fire()

@@ -31,7 +31,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.instants import parse_instant
 from fusee.search.resolve import FIELDS
-from fusee.search.tokenizer import Word, WordKind, bad, cut
+from fusee.search.tokenizer import Token, TokenKind, bad, cut
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery
@@ -58,39 +58,39 @@ class _Parser:
     # ------------------------------------------------------------ words
 
     @property
-    def _word(self) -> Word:
+    def _word(self) -> Token:
         return self._words[self._next]
 
-    def _take(self) -> Word:
+    def _take(self) -> Token:
         word = self._word
-        if word.kind is not WordKind.END:
+        if word.kind is not TokenKind.END:
             self._next += 1
         return word
 
     def _took(self, *keywords: str) -> bool:
         """Take these words of the language, if they come next."""
         found = self._words[self._next : self._next + len(keywords)]
-        if len(found) < len(keywords) or not all(map(Word.says, found, keywords)):
+        if len(found) < len(keywords) or not all(map(Token.says, found, keywords)):
             return False
         self._next += len(keywords)
         return True
 
     def _took_symbol(self, symbol: str) -> bool:
         word = self._word
-        is_next = word.kind is WordKind.SYMBOL and word.text == symbol
+        is_next = word.kind is TokenKind.SYMBOL and word.text == symbol
         self._next += is_next
         return is_next
 
     def _expected(self, what: str) -> BadQuery:
         word = self._word
-        found = "the query ends" if word.kind is WordKind.END else f"there is {word.text[:60]!r}"
+        found = "the query ends" if word.kind is TokenKind.END else f"there is {word.text[:60]!r}"
         return bad(self._query, word.at, f"expected {what} here, but {found}")
 
     # ------------------------------------------------------------ rules
 
     def search(self) -> Search:
         where = order = group = None
-        if self._word.kind is not WordKind.END and not self._at_clause():
+        if self._word.kind is not TokenKind.END and not self._at_clause():
             where = self._any_of(0)
         if self._took("ORDER", "BY"):
             field = self._field()
@@ -100,7 +100,7 @@ class _Parser:
             order = Order(field, is_descending)
         if self._took("GROUP", "BY"):
             group = self._field()
-        if self._word.kind is not WordKind.END:
+        if self._word.kind is not TokenKind.END:
             raise self._expected("AND, OR, ORDER BY, GROUP BY or the end")
         return Search(where, order, group)
 
@@ -144,7 +144,7 @@ class _Parser:
             raise bad(self._query, self._word.at, text)
 
     def _field(self) -> Field:
-        if self._word.kind is not WordKind.NAME:
+        if self._word.kind is not TokenKind.NAME:
             raise self._expected("the name of a field")
         word = self._take()
         # No attribute has the name of a built-in field, in any case: `SearchKey` refuses that.
@@ -152,7 +152,7 @@ class _Parser:
         return Field(lower if lower in FIELDS else word.text, word.at)
 
     def _test(self, field: Field) -> Condition:
-        if self._word.kind is WordKind.SYMBOL and self._word.text in _COMPARISONS:
+        if self._word.kind is TokenKind.SYMBOL and self._word.text in _COMPARISONS:
             how = cast("Comparison", self._take().text)
             return Compare(field, how, self._value())
         if self._took("IS", "NULL"):
@@ -193,13 +193,13 @@ class _Parser:
         return tuple(found)
 
     def _text(self) -> str:
-        if self._word.kind is not WordKind.TEXT:
+        if self._word.kind is not TokenKind.TEXT:
             raise self._expected("a text in quotes, 'like this'")
         return self._take().text
 
     def _value(self) -> Value:
         word = self._word
-        if word.kind is WordKind.TEXT:
+        if word.kind is TokenKind.TEXT:
             return self._take().text
         if self._took("TRUE"):
             return True
@@ -208,7 +208,7 @@ class _Parser:
         if self._took("NOW"):
             return self._now()
         is_negative = self._took_symbol("-")
-        if self._word.kind is not WordKind.NUMBER:
+        if self._word.kind is not TokenKind.NUMBER:
             raise self._expected("a value: 'text', 12.5, true, 2026-06-02T14:00Z or now - 2h")
         return self._number(self._take(), is_negative)
 
@@ -219,26 +219,26 @@ class _Parser:
         if not is_past and not self._took_symbol("+"):
             return Now()
         self._took("INTERVAL")
-        if not self._value_continues() and self._word.kind is not WordKind.TEXT:
+        if not self._value_continues() and self._word.kind is not TokenKind.TEXT:
             raise self._expected("a duration, as in now - 2h")
         word = self._take()
         try:
-            offset_us = to_us(word.text if word.kind is WordKind.TEXT else self._whole_value(word))
+            offset_us = to_us(word.text if word.kind is TokenKind.TEXT else self._whole_value(word))
         except ValueError as error:
             raise bad(self._query, word.at, str(error)) from None
         return Now(-offset_us if is_past else offset_us)
 
     def _value_continues(self) -> bool:
         word = self._word
-        is_name = word.kind is WordKind.NAME and not any(map(word.says, _AFTER_A_VALUE))
-        return is_name or word.kind is WordKind.NUMBER
+        is_name = word.kind is TokenKind.NAME and not any(map(word.says, _AFTER_A_VALUE))
+        return is_name or word.kind is TokenKind.NUMBER
 
-    def _whole_value(self, first: Word) -> str:
+    def _whole_value(self, first: Token) -> str:
         """Take the remaining words of a duration or a datetime, and return its whole text."""
         last = first
         while (
             self._value_continues()
-            or (self._word.kind is WordKind.SYMBOL and self._word.text in "+-")
+            or (self._word.kind is TokenKind.SYMBOL and self._word.text in "+-")
             or (
                 last.text.isdigit()
                 and _COMMA_IN_NUMBER.match(self._query, last.at + len(last.text))
@@ -247,7 +247,7 @@ class _Parser:
             last = self._take()
         return self._query[first.at : last.at + len(last.text)]
 
-    def _number(self, word: Word, is_negative: bool) -> Value:
+    def _number(self, word: Token, is_negative: bool) -> Value:
         text = word.text
         if text.isdigit():
             # Of thousands of digits Python makes no number.
@@ -266,7 +266,7 @@ class _Parser:
             raise bad(self._query, word.at, "the number is too large")
         return -number if is_negative else number
 
-    def _instant(self, word: Word) -> Instant:
+    def _instant(self, word: Token) -> Instant:
         text = self._whole_value(word)
         instant = parse_instant(text)
         if instant is None:

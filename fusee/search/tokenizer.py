@@ -18,7 +18,7 @@ _NAMES = frozenset(ascii_letters + digits + "_")
 _NUMBERS = _NAMES | frozenset(".:+-")
 
 
-class WordKind(Enum):
+class TokenKind(Enum):
     """What a word may be."""
 
     NAME = "a name"
@@ -30,16 +30,16 @@ class WordKind(Enum):
     END = "the end"
 
 
-class Word(msgspec.Struct, frozen=True):
+class Token(msgspec.Struct, frozen=True):
     """One word. `text` is what a quoted text says, and else what is written."""
 
-    kind: WordKind
+    kind: TokenKind
     text: str
     at: int
 
     def says(self, keyword: str) -> bool:
         """Return whether this is a word of the language, in capitals or not."""
-        return self.kind is WordKind.NAME and self.text.upper() == keyword
+        return self.kind is TokenKind.NAME and self.text.upper() == keyword
 
 
 def bad(query: str, at: int, problem: str) -> BadQuery:
@@ -51,7 +51,7 @@ def bad(query: str, at: int, problem: str) -> BadQuery:
     return BadQuery(f"{problem}\n  {shown}\n  {' ' * (at - start - first)}^", at)
 
 
-def cut(query: str) -> list[Word]:
+def cut(query: str) -> list[Token]:
     """Return the words of a query, and the end behind them. Raises `BadQuery`."""
     try:
         size = len(query.encode())
@@ -59,7 +59,7 @@ def cut(query: str) -> list[Word]:
         raise BadQuery("the query holds a lone surrogate, which is no Unicode") from None
     if size > QUERY_BYTES_MAX:
         raise BadQuery(f"the query has {size} bytes, over the limit of {QUERY_BYTES_MAX}")
-    words: list[Word] = []
+    words: list[Token] = []
     at = 0
     while at < len(query):
         if query[at].isspace():
@@ -67,11 +67,11 @@ def cut(query: str) -> list[Word]:
             continue
         word, at = _next(query, at)
         words.append(word)
-    words.append(Word(WordKind.END, "", len(query)))
+    words.append(Token(TokenKind.END, "", len(query)))
     return words
 
 
-def _next(query: str, at: int) -> tuple[Word, int]:
+def _next(query: str, at: int) -> tuple[Token, int]:
     """Return the word that begins at a place, and where the next one may."""
     char = query[at]
     if char in "'\"":
@@ -80,13 +80,15 @@ def _next(query: str, at: int) -> tuple[Word, int]:
         return _typographically_quoted(query, at)
     if char in digits:
         end = _end(query, at, _NUMBERS)
-        return Word(WordKind.NUMBER, query[at:end], at), end
+        return Token(TokenKind.NUMBER, query[at:end], at), end
     if char in _NAMES:
         end = _end(query, at, _NAMES)
-        return Word(WordKind.NAME, query[at:end], at), end
+        return Token(TokenKind.NAME, query[at:end], at), end
     for symbol in _SYMBOLS:
         if query.startswith(symbol, at):
-            return Word(WordKind.SYMBOL, _OTHER_SPELLINGS.get(symbol, symbol), at), at + len(symbol)
+            return Token(TokenKind.SYMBOL, _OTHER_SPELLINGS.get(symbol, symbol), at), at + len(
+                symbol
+            )
     raise bad(query, at, f"{char!r} has no meaning here")
 
 
@@ -96,7 +98,7 @@ def _end(query: str, at: int, chars: frozenset[str]) -> int:
     return at
 
 
-def _quoted(query: str, at: int) -> tuple[Word, int]:
+def _quoted(query: str, at: int) -> tuple[Token, int]:
     """Read a text in single or double quotes; the same quote inside it is written twice."""
     quote = query[at]
     parts: list[str] = []
@@ -104,16 +106,16 @@ def _quoted(query: str, at: int) -> tuple[Word, int]:
     while (end := query.find(quote, start)) >= 0:
         parts.append(query[start:end])
         if not query.startswith(quote * 2, end):
-            return Word(WordKind.TEXT, quote.join(parts), at), end + 1
+            return Token(TokenKind.TEXT, quote.join(parts), at), end + 1
         start = end + 2
     problem = f"this text has no end: a quote inside of a text is written twice, {quote * 2}"
     raise bad(query, at, problem)
 
 
-def _typographically_quoted(query: str, at: int) -> tuple[Word, int]:
+def _typographically_quoted(query: str, at: int) -> tuple[Token, int]:
     """Read a text in curly quotes. One that a letter follows is an apostrophe, and ends nothing."""
     closing = _TYPOGRAPHIC_QUOTES[query[at]]
     for end in range(at + 1, len(query)):
         if query[end] in closing and not query[end + 1 : end + 2].isalnum():
-            return Word(WordKind.TEXT, query[at + 1 : end], at), end + 1
+            return Token(TokenKind.TEXT, query[at + 1 : end], at), end + 1
     raise bad(query, at, "this text has no end; write it in straight quotes, 'like this'")

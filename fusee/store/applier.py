@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.projection.fold import StoreState
-    from fusee.io.host.environment import Aside
+    from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
     from fusee.log.batch import Batch
     from fusee.store.database import Database
@@ -69,7 +69,7 @@ class _Done(NamedTuple):
     error: BaseException | None
 
 
-class Keeper:
+class BatchApplier:
     """Implements `engine.index.RunStore`."""
 
     queue_bytes_max = STORE_QUEUE_BYTES_MAX
@@ -88,7 +88,7 @@ class Keeper:
         loop: asyncio.AbstractEventLoop,
         wake: Wake,
         clock: Clock,
-        run_aside: Callable[[Callable[[], None], str], Aside],
+        run_aside: Callable[[Callable[[], None], str], BackgroundJob],
         read: Callable[[OpNumber, int], Sequence[Batch]],
         on_savepoint: Callable[[OpNumber, bytes], object],
         on_applied: Callable[[], object] = lambda: None,
@@ -125,7 +125,7 @@ class Keeper:
         self._applied_bytes = self._saved_bytes = 0
         self._saved_ns = self._monotonic_ns()
         self._lag = Lag(applied_op, self._saved_ns)
-        self._working: Aside | None = None
+        self._working: BackgroundJob | None = None
         self._done: _Done | None = None
         self._timer: asyncio.Handle | None = None
         self._timer_due_s = 0.0
@@ -302,7 +302,7 @@ class Keeper:
         self._queue.extendleft(reversed(batches))
         self._queue_bytes += _size_bytes(batches)
 
-    def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> Aside:
+    def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> BackgroundJob:
         is_last = self._is_closed
         # Who falls behind takes what the interpreter gives.
         is_hasty = is_last or self.bytes_behind > HASTE_BYTES

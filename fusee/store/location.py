@@ -49,7 +49,8 @@ PRAGMA journal_size_limit = 67108864;
 PRAGMA cache_size = -8192;
 """
 _unmarked: set[Path] = set()
-"""Files that were found damaged while their disk took no mark. One file has many `FilePlace`s."""
+"""Files that were found damaged while their disk took no mark. One file has many
+`FileLocation`s."""
 
 
 def file_of(store_op: int) -> str:
@@ -61,7 +62,7 @@ def file_of(store_op: int) -> str:
     return f"runs-{store_op}.db" if store_op else FILE
 
 
-class Place(Protocol):
+class DatabaseLocation(Protocol):
     """What holds one database."""
 
     name: str
@@ -106,7 +107,7 @@ class Place(Protocol):
         ...
 
 
-class FilePlace:
+class FileLocation:
     """A file in the directory of an engine, which is locked."""
 
     def __init__(self, directory: Path, file: str = FILE) -> None:
@@ -212,7 +213,7 @@ class FilePlace:
         return self._path.with_name(self._path.name + ending)
 
 
-class MemoryPlace:
+class MemoryLocation:
     """Memory, for engines without a directory."""
 
     name = ":memory:"

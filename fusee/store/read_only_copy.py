@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import MIB
-from fusee.store.location import FilePlace, file_of
-from fusee.store.validation import CONDEMNED, NotBelieved, open_database
+from fusee.store.location import FileLocation, file_of
+from fusee.store.validation import CONDEMNED, StoreRejected, open_database
 
 if TYPE_CHECKING:
     import sqlite3
@@ -38,25 +38,25 @@ _WAL_HEADER_BYTES = 32
 def open_copy(directory: Path, superblock: Superblock, begin_op: int) -> Database:
     """Open a copy of the run store in force in a directory whose log begins behind a batch.
 
-    Its files are gone already, and their space is free once it is closed. Raises `NotBelieved`
+    Its files are gone already, and their space is free once it is closed. Raises `StoreRejected`
     where the store is missing or not believed (RS-6), `DirectoryRefused` where it cannot be read
     now, and OSError.
     """
-    place = CopiedPlace(directory, file_of(superblock.store_op))
+    place = CopyLocation(directory, file_of(superblock.store_op))
     if begin_op == 0 and place.is_condemned:
-        raise NotBelieved(
+        raise StoreRejected(
             f"{place.name} was found damaged; the log beside it has it all", CONDEMNED
         )
     # A copy is never built anew here, whatever the log could do.
     return open_database(place, superblock.group_id, base_op=max(begin_op, 1))
 
 
-class CopiedPlace:
-    """Implements `fusee.store.location.Place` for one thread."""
+class CopyLocation:
+    """Implements `fusee.store.location.DatabaseLocation` for one thread."""
 
     def __init__(self, directory: Path, file: str) -> None:
         self._path = directory / file
-        self._original = FilePlace(directory, file)
+        self._original = FileLocation(directory, file)
         self._connection: sqlite3.Connection | None = None
         self.name = self._original.name
 
@@ -96,7 +96,7 @@ def _copied(path: Path) -> sqlite3.Connection:
     try:
         with tempfile.TemporaryDirectory(prefix="fusee-") as place:
             _copy(path, Path(place) / path.name)
-            connection = FilePlace(Path(place), path.name).connect()
+            connection = FileLocation(Path(place), path.name).connect()
             # Else it would look for its files by name.
             connection.execute("PRAGMA locking_mode = EXCLUSIVE")
             connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()

@@ -23,7 +23,7 @@ Row = tuple[tuple[int, ...], tuple[bytes, ...]]
 _DIGITS = 20
 
 
-class Packing:
+class RowPacker:
     """The layout of rows: so many integers, then so many texts, then so many blobs.
 
     `sql` is a SELECT of these columns in this order, with the parameters that `execute` binds.

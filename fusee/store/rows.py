@@ -19,7 +19,7 @@ from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.projection.fold import RunRow, checksum_of, digest_of, no_pause, paced
 from fusee.engine.projection.retention import GoneRow
 from fusee.record.kinds import Status
-from fusee.store.row_packer import Packing, Row
+from fusee.store.row_packer import Row, RowPacker
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
 
@@ -36,10 +36,10 @@ _GROWS = (
 )
 """The columns of `runs` that change with its journal; `checksum` and `head` do too."""
 
-_NEW = Packing(2 + len(_GROWS) + len(_ONCE), texts=len(_TEXTS), blobs=1)
-_GROWN = Packing(2 + len(_GROWS), blobs=1)
-_CHUNKS = Packing(2, blobs=1)
-_GONE = Packing(3)
+_NEW = RowPacker(2 + len(_GROWS) + len(_ONCE), texts=len(_TEXTS), blobs=1)
+_GROWN = RowPacker(2 + len(_GROWS), blobs=1)
+_CHUNKS = RowPacker(2, blobs=1)
+_GONE = RowPacker(3)
 
 _INSERT = (
     f"INSERT INTO runs (number, checksum, {', '.join((*_GROWS, *_ONCE, *_TEXTS))}, head) {_NEW.sql}"

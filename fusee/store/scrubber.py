@@ -35,7 +35,7 @@ BYTES_MAX: Final = 1 * MIB
 """Behind so much of journals and attributes a look ends."""
 
 
-class Scrubbing:
+class StoreScrubber:
     """Looks at one store, on the thread of its transactions."""
 
     def __init__(

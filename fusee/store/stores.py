@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.io.disk.mounts import free_bytes
 from fusee.store.checkpoint.chunks import ChunkFiles
-from fusee.store.location import FilePlace, file_of
+from fusee.store.location import FileLocation, file_of
 
 if TYPE_CHECKING:
     import sqlite3
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.store.checkpoint.chunks import Chunks
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
 
 _STORE = re.compile(r"runs(-\d+)?\.db")
 
@@ -32,7 +32,7 @@ class Stores(Protocol):
     taken: Chunks
     """Of another replica's, on their way here."""
 
-    def place(self, store_op: int) -> Place:
+    def place(self, store_op: int) -> DatabaseLocation:
         """Return the place of one of them."""
         ...
 
@@ -61,9 +61,9 @@ class StoreFiles:
         self.given: Chunks = ChunkFiles(directory / "runs-given")
         self.taken: Chunks = ChunkFiles(directory / "runs-taken")
 
-    def place(self, store_op: int) -> Place:
+    def place(self, store_op: int) -> DatabaseLocation:
         """Return the place of one of them."""
-        return FilePlace(self._directory, file_of(store_op))
+        return FileLocation(self._directory, file_of(store_op))
 
     def free_bytes(self) -> int:
         """Return how much room the file system has for an ordinary user."""

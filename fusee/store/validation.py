@@ -23,14 +23,14 @@ from fusee.store.schema import APPLICATION_ID, SCHEMA_VERSION, TABLES
 from fusee.store.sqlite_version import check_schema_error
 
 if TYPE_CHECKING:
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee")
 CONDEMNED = "it was found damaged"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
 
 
-class NotBelieved(DirectoryRefused):
+class StoreRejected(DirectoryRefused):
     """A database is missing or not believed, and is not built anew here.
 
     `reason` says why, without what follows from it. One that `is_unwritten` has no other fault than
@@ -51,11 +51,13 @@ class _Refused(Exception):
         self.is_unwritten = is_unwritten
 
 
-def open_database(place: Place, group_id: bytes, *, base_op: int, doubt: str = "") -> Database:
+def open_database(
+    place: DatabaseLocation, group_id: bytes, *, base_op: int, doubt: str = ""
+) -> Database:
     """Open the store of a log that begins behind `base_op`; make it where there is none.
 
     The log goes on from `state.applied_op`. `doubt` says why the database that is there is not to
-    be believed, "" to find out. Raises `NotBelieved` where the log cannot make up for one that
+    be believed, "" to find out. Raises `StoreRejected` where the log cannot make up for one that
     is missing or not believed, and `DirectoryRefused` where the file cannot be opened now.
     """
     try:
@@ -64,7 +66,7 @@ def open_database(place: Place, group_id: bytes, *, base_op: int, doubt: str = "
         raise not_now(place, error) from error
 
 
-def not_now(place: Place, error: BaseException) -> DirectoryRefused:
+def not_now(place: DatabaseLocation, error: BaseException) -> DirectoryRefused:
     """Return what to say of a database that may be a good one: its disk is full, or has failed."""
     return DirectoryRefused(
         f"{place.name} cannot be opened: {error}. See to the disk, its free space and what"
@@ -72,7 +74,7 @@ def not_now(place: Place, error: BaseException) -> DirectoryRefused:
     )
 
 
-def _open(place: Place, group_id: bytes, base_op: int, doubt: str) -> Database:
+def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) -> Database:
     if place.is_condemned and base_op == 0:  # Else what is left of it is better than nothing.
         doubt = doubt or CONDEMNED
     is_unwritten = False
@@ -88,7 +90,7 @@ def _open(place: Place, group_id: bytes, base_op: int, doubt: str) -> Database:
             doubt = str(error)
     if base_op > 0:
         reason = doubt or "it is missing"
-        raise NotBelieved(
+        raise StoreRejected(
             f"{place.name} cannot be used: {reason}. The log beside it begins"
             f" behind batch {base_op}, so the file cannot be built anew. Bring it back from a"
             " backup made together with the log; in a group, replace this member instead",
@@ -112,7 +114,7 @@ def _lacks_tables(error: sqlite3.Error) -> bool:
     return error.sqlite_errorcode == sqlite3.SQLITE_ERROR
 
 
-def _open_as_it_is(place: Place, group_id: bytes, base_op: int) -> Database:
+def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Database:
     try:
         # Not only behind a mark: a close tells of no failure, and a kill may come before one.
         place.renew_wal()
@@ -129,7 +131,7 @@ def _open_as_it_is(place: Place, group_id: bytes, base_op: int) -> Database:
         raise
 
 
-def _check_file(place: Place) -> None:
+def _check_file(place: DatabaseLocation) -> None:
     """Refuse a file that is older than the WAL beside it (RS-19)."""
     alone_op = file_op = 0
     try:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
 
     from fusee.api.requests import Caller, Request
-    from fusee.wire.calls import Began
+    from fusee.wire.calls import StartReply
 
 R = TypeVar("R")
 
@@ -41,7 +41,7 @@ class TracingCaller:
         """Carry out a request, in a span if it is a start or a signal."""
         return self._handlers.get(type(request), self._inner.call)(request)
 
-    async def _start(self, request: Start) -> Began:
+    async def _start(self, request: Start) -> StartReply:
         with self._span(f"start {request.workflow}", request.workflow_id) as span:
             span.set_attribute("fusee.workflow", request.workflow)
             traced = replace(request, trace_context=_current_context(), is_acknowledged=True)

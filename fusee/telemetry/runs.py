@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.engine.gate import Gate
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import AnyRecord
 
@@ -69,7 +69,7 @@ class RunTelemetry:
         """Start the span of an attempt. Call it in the context that its function will run in."""
         self._guarded(partial(self._begin_attempt, attempt))
 
-    def on_append(self, run: Run, records: Sequence[AnyRecord]) -> None:
+    def on_append(self, run: RunState, records: Sequence[AnyRecord]) -> None:
         """A run has appended records: report them once they are committed."""
         for record in records:
             report = self._report_of(run, record)
@@ -99,7 +99,7 @@ class RunTelemetry:
         # The attempt has a context of its own, so there is nothing to detach.
         context.attach(trace.set_span_in_context(opened.span, parent))
 
-    def _report_of(self, run: Run, record: AnyRecord) -> Callable[[], None] | None:
+    def _report_of(self, run: RunState, record: AnyRecord) -> Callable[[], None] | None:
         match record:
             case Completed() | AttemptFailed():
                 opened = self._take_attempt(run.key, record.position)
@@ -163,7 +163,7 @@ class RunTelemetry:
                 LOGGER.exception("OpenTelemetry has raised; runs go on, and this is logged once")
 
 
-def _attributes_of(run: Run) -> dict[str, str | int]:
+def _attributes_of(run: RunState) -> dict[str, str | int]:
     facts = run.facts()
     return {
         "fusee.run.id": run.workflow_id,

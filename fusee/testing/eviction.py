@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.engine.residency.takeover import is_coming
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 
 if TYPE_CHECKING:
     from fusee.testing.world.process import Process
@@ -35,13 +35,15 @@ def _works(process: Process) -> bool:
     return process.is_open and process.engine.stopped is None
 
 
-def _recall_parked(process: Process) -> list[Run]:
+def _recall_parked(process: Process) -> list[RunState]:
     """Bring parked runs back as a query would."""
     life = process.engine.life
     table = life.core.table
-    copies = [run for run in table.all() if isinstance(run, Run) and run.is_open and run.is_parked]
+    copies = [
+        run for run in table.all() if isinstance(run, RunState) and run.is_open and run.is_parked
+    ]
     found = [table.find(copy.workflow_id, copy.ordinal) for copy in copies]
-    runs = [run for run in found if isinstance(run, Run)]
+    runs = [run for run in found if isinstance(run, RunState)]
     for run in runs:
         life.core.queue(run)
     if runs:

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from fusee.engine import describe
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.testing.world.outcome import Endless
 from fusee.testing.world.scheduler import START_US
 
@@ -85,13 +85,13 @@ def held_runs(process: Process | None) -> list[str]:
     ]
 
 
-def _open_runs(process: Process) -> list[Run]:
+def _open_runs(process: Process) -> list[RunState]:
     table = process.engine.life.core.table
     runs = table.all() if process.is_open else table.in_memory()  # Its store is closed then.
-    return [run for run in runs if isinstance(run, Run) and run.is_open]
+    return [run for run in runs if isinstance(run, RunState) and run.is_open]
 
 
-def _waits_for(run: Run) -> str:
+def _waits_for(run: RunState) -> str:
     info = describe.describe(run)
     head = f"run {run.key} of {info.workflow}"
     if info.held is not None:

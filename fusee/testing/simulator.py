@@ -43,7 +43,7 @@ from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import SMALL, Settings, Watcher, World
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.testing.world.process import Process
 
 REST_S = 1.0
@@ -323,7 +323,7 @@ class _Idle(Watcher):
         self._looked_at = -1
         self._tell(process, is_at_rest=False)
 
-    def _chosen(self, run: Run) -> bool:
+    def _chosen(self, run: RunState) -> bool:
         return self._random.random() * max(1.0, len(run.groups) / EVICTED_TURNS) < self._chance
 
     def _tell(self, process: Process, *, is_at_rest: bool) -> None:

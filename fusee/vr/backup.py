@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 from fusee.log.batch import BadBatch, decode_batch
 from fusee.vr import backoff, clocks, log_write
-from fusee.vr.batch_requests import ask
+from fusee.vr.batch_requests import request_missing
 from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
-from fusee.vr.promises import may_vouch
-from fusee.vr.rollback_detection import hear_acked
+from fusee.vr.promises import is_log_view_saved
+from fusee.vr.rollback_detection import on_acked
 from fusee.vr.timeouts import adopt
 
 if TYPE_CHECKING:
@@ -37,15 +37,15 @@ def on_prepare(state: ReplicaState, message: Prepare, now_ns: int, ready: Ready)
 
 def accept(state: ReplicaState, primary: int, message: Prepare, now_ns: int, ready: Ready) -> None:
     """Append the batch of a Prepare of the current view. Call only on a backup in status normal."""
-    for batch in decoded(state, (message.batch,)):
+    for batch in decode_batches(state, (message.batch,)):
         state.heard_ns[primary] = now_ns
-        take(state, batch, ready)
-        learn(state, message.commit)
+        append_in_order(state, batch, ready)
+        adopt_commit(state, message.commit)
         if batch.op > state.head_op:
-            ask(state, now_ns, ready)
+            request_missing(state, now_ns, ready)
 
 
-def decoded(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
+def decode_batches(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
     """Decode this group's batches from `data`, stopping at the first item that is malformed.
 
     A healthy peer never sends such an item, and the transport counts corrupt messages. The replica
@@ -62,7 +62,7 @@ def decoded(state: ReplicaState, data: Iterable[bytes]) -> list[Batch]:
     return batches
 
 
-def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
+def append_in_order(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     """Append a batch and its buffered successors, or buffer it if it has arrived early.
 
     A batch that is already in the log repairs a damaged copy and is acknowledged again.
@@ -86,7 +86,7 @@ def take(state: ReplicaState, batch: Batch, ready: Ready) -> None:
 
 def acknowledge(state: ReplicaState, ready: Ready) -> None:
     """Report this backup's durable position to the primary, if it may do so now (G-3)."""
-    if state.is_normal and may_vouch(state) and not state.is_primary:
+    if state.is_normal and is_log_view_saved(state) and not state.is_primary:
         send_ack(state, ready)
 
 
@@ -114,21 +114,21 @@ def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -
         return
     state.heard_ns[state.primary] = now_ns
     state.told_op = max(state.told_op, message.commit.op)
-    learn(state, message.commit)
+    adopt_commit(state, message.commit)
     state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)
     state.checkpoints.agree(message.agreed)
-    hear_acked(state, message.acked)
+    on_acked(state, message.acked)
     if message.backoff_ns or state.backoff.timeout_ns:
         backoff.decay(state, now_ns)
         backoff.adopt(state, message.backoff_ns)
-    state.echo_ns, state.echo_us = message.sent_ns, clocks.said_us(state, now_ns)
+    state.echo_ns, state.echo_us = message.sent_ns, clocks.wall_clock_us(state, now_ns)
     adopt(state, message.silence_ns)
     acknowledge(state, ready)
     if message.head_op > state.head_op:
-        ask(state, now_ns, ready)
+        request_missing(state, now_ns, ready)
 
 
-def learn(state: ReplicaState, commit: BatchId) -> None:
+def adopt_commit(state: ReplicaState, commit: BatchId) -> None:
     """Advance the commit position to `commit`, but not beyond this log's head (N-6)."""
     assert state.log_view == state.view
     if commit.op <= state.head_op:

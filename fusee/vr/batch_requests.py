@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.vr.gaps import use_candidates
 from fusee.vr.messages import GetBatches, GetLog
-from fusee.vr.repair import missed
+from fusee.vr.repair import batches_to_repair
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
@@ -25,29 +25,29 @@ def may_ask(state: ReplicaState, now_ns: int) -> bool:
     return True
 
 
-def ask(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def request_missing(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the batches after the head, and any damaged ones, at most once per retry interval."""
     if not may_ask(state, now_ns):
         return
     if not state.is_primary:
-        ask_behind(state, state.tail.head, ready)
+        request_log_after(state, state.tail.head, ready)
     if state.tail.candidates:
         use_candidates(state, ready)
-    damaged = missed(state)
+    damaged = batches_to_repair(state)
     if damaged:
         wanted = tuple(damaged[:BATCHES_PER_MESSAGE_MAX])
         bodies = GetBatches(epoch=state.epoch, view=state.saved_view, wanted=wanted)
-        ready.messages.append((_someone(state, first=None), bodies))
+        ready.messages.append((_next_peer(state, first=None), bodies))
 
 
-def ask_behind(state: ReplicaState, after: BatchId, ready: Ready) -> None:
+def request_log_after(state: ReplicaState, after: BatchId, ready: Ready) -> None:
     """Request the batches that follow `after` in the log of the current view."""
     question = GetLog(epoch=state.epoch, view=state.view, after=after)
     first = None if state.is_primary else state.primary
-    ready.messages.append((_someone(state, first=first), question))
+    ready.messages.append((_next_peer(state, first=first), question))
 
 
-def _someone(state: ReplicaState, first: int | None) -> int:
+def _next_peer(state: ReplicaState, first: int | None) -> int:
     """Return the slot to ask. Every other request goes to `first`, if given; the rest rotate."""
     others = state.listeners
     if first is not None and state.asked_count % 2:

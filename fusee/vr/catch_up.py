@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 from fusee.log.superblock import BatchId
 from fusee.vr import gaps, log_stage, log_write
-from fusee.vr.backup import decoded, learn, take
-from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX, ask
+from fusee.vr.backup import adopt_commit, append_in_order, decode_batches
+from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX, request_missing
 from fusee.vr.checkpoint import serve
 from fusee.vr.messages import Batches, LogRange
-from fusee.vr.promises import may_speak
+from fusee.vr.promises import is_view_saved
 from fusee.vr.ready import ReadLog
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
 
     In a view change, send only committed ones.
     """
-    if message.view != state.view or not may_speak(state):
+    if message.view != state.view or not is_view_saved(state):
         return
     after = message.after
     end_op = state.head_op if state.is_normal else _decided_op(state)
@@ -52,7 +52,7 @@ def on_get_log(state: ReplicaState, slot: int, message: GetLog, ready: Ready) ->
         ready.reads.append(ReadLog(slot, after, until_op=state.commit_op))
         return
     entries = state.tail.after(after.op)[: end_op - after.op]
-    batches = fitting(entry.batch for entry in entries)
+    batches = fit_in_message(entry.batch for entry in entries)
     if batches:
         ready.messages.append((slot, range_of(state, after, batches)))
 
@@ -67,7 +67,7 @@ def _decided_op(state: ReplicaState) -> int:
     return start.op if start.op > state.commit_op and state.tail.holds(start) else state.commit_op
 
 
-def fitting(batches: Iterable[Batch | None]) -> list[Batch]:
+def fit_in_message(batches: Iterable[Batch | None]) -> list[Batch]:
     """Return the leading batches that fit in one message, stopping at an unreadable one (None).
 
     The first batch is included even if it exceeds the size limit.
@@ -91,7 +91,7 @@ def on_read(state: ReplicaState, read: ReadLog, batches: Sequence[Batch], ready:
         return
     if read.after is None:
         ready.messages.append((read.to, _bodies(state, batches)))
-    elif may_speak(state):
+    elif is_view_saved(state):
         # Committed batches are in every later view's log, so a view change since is harmless.
         ready.messages.append((read.to, range_of(state, read.after, batches)))
 
@@ -116,12 +116,12 @@ def on_log_range(state: ReplicaState, message: LogRange, now_ns: int, ready: Rea
         return
     if state.is_primary:
         return
-    for batch in decoded(state, message.batches):
-        take(state, batch, ready)
-    learn(state, message.commit)
+    for batch in decode_batches(state, message.batches):
+        append_in_order(state, batch, ready)
+    adopt_commit(state, message.commit)
     if state.early or message.commit.op > state.head_op:
         state.may_ask_ns = 0
-        ask(state, now_ns, ready)
+        request_missing(state, now_ns, ready)
 
 
 def on_get_batches(state: ReplicaState, slot: int, message: GetBatches, ready: Ready) -> None:
@@ -141,7 +141,7 @@ def on_get_batches(state: ReplicaState, slot: int, message: GetBatches, ready: R
 
 
 def _bodies(state: ReplicaState, found: Iterable[Batch]) -> Batches:
-    data = tuple(batch.data for batch in fitting(found))
+    data = tuple(batch.data for batch in fit_in_message(found))
     return Batches(epoch=state.epoch, view=state.saved_view, batches=data)
 
 
@@ -151,7 +151,7 @@ def on_batches(state: ReplicaState, message: Batches, ready: Ready) -> bool:
     Return whether the pending install needed any of them.
     """
     has_come = False
-    for batch in decoded(state, message.batches):
+    for batch in decode_batches(state, message.batches):
         identity = BatchId(batch.op, batch.hash)
         job = state.job
         if job is not None and identity in job.links and identity not in job.bodies:

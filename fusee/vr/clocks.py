@@ -44,7 +44,7 @@ UNBOUNDED = TimeBounds(-(1 << 62), 1 << 62)
 """The bounds before any other clock has been read."""
 
 
-def said_us(state: ReplicaState, now_ns: int) -> int:
+def wall_clock_us(state: ReplicaState, now_ns: int) -> int:
     """Return the wall clock time for peers, or 0 if the driver has not read the clock yet."""
     return 0 if state.clock_us is None else state.clock_us + now_ns // 1000
 

@@ -25,7 +25,7 @@ def decide(state: ReplicaState) -> None:
         set_commit(state, decided)
 
 
-def beat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def send_heartbeat(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Send a heartbeat, which carries the commit position, to all members and guests."""
     state.announced_op = state.commit_op
     message = Commit(

@@ -12,14 +12,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.vr import backoff, gaps, log_install
-from fusee.vr.batch_requests import ask
-from fusee.vr.commit import beat
-from fusee.vr.exit_view import patience_ns, silence_ns, would_leave
-from fusee.vr.promises import may_speak
+from fusee.vr.batch_requests import request_missing
+from fusee.vr.commit import send_heartbeat
+from fusee.vr.exit_view import ask_to_leave, silence_ns, view_wait_ns
+from fusee.vr.promises import is_view_saved
 from fusee.vr.reads import quorum_ns
 from fusee.vr.repair import is_missing
 from fusee.vr.state import ReplicaStatus
-from fusee.vr.timeouts import abdication_ns, judge, leave_ns
+from fusee.vr.timeouts import abdication_ns, leave_ns, update_silence_timeout
 from fusee.vr.view_change import enter, report, try_choose
 
 if TYPE_CHECKING:
@@ -93,7 +93,9 @@ def _is_due(state: ReplicaState, now_ns: int) -> bool:
 def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     since_ns = quorum_ns(state)
     until_ns = since_ns + state.quorum_ns
-    state.overslept_ns = late_ns + (state.overslept_ns if until_ns == state.quorum_until_ns else 0)
+    state.tick_delay_ns = late_ns + (
+        state.tick_delay_ns if until_ns == state.quorum_until_ns else 0
+    )
     state.quorum_until_ns = until_ns
     state.has_lost_right = now_ns > until_ns
     backoff.measure_pause(state, now_ns, since_ns)
@@ -101,17 +103,17 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
     state.is_abdicated = now_ns > since_ns + abdicate_ns
     # A primary that was paused loses its right to act, but may send another heartbeat: the backups
     # may still follow it.
-    since_ns += state.overslept_ns
+    since_ns += state.tick_delay_ns
     if not _is_due(state, now_ns):
         return
     if now_ns <= since_ns + abdicate_ns:
         # Past this deadline the primary stays silent, or its heartbeats would keep the backups from
         # replacing it (SD-1).
-        judge(state)
+        update_silence_timeout(state)
         backoff.decay(state, now_ns)
-        beat(state, now_ns, ready)
-        ask(state, now_ns, ready)
-    elif now_ns > since_ns + leave_ns(state) and would_leave(state, now_ns, ready):
+        send_heartbeat(state, now_ns, ready)
+        request_missing(state, now_ns, ready)
+    elif now_ns > since_ns + leave_ns(state) and ask_to_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)  # SD-2
 
 
@@ -121,25 +123,25 @@ def _follow(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> Non
     if not _is_due(state, now_ns):
         return
     is_suspect = now_ns - heard_ns > silence_ns(state) or now_ns < state.suspect_until_ns
-    if is_suspect and would_leave(state, now_ns, ready):
+    if is_suspect and ask_to_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
     elif is_missing(state):  # Repair the batches that the view change did not wait for (H-7).
-        ask(state, now_ns, ready)
+        request_missing(state, now_ns, ready)
 
 
 def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    if not _is_due(state, now_ns) or not may_speak(state):
+    if not _is_due(state, now_ns) or not is_view_saved(state):
         return
-    if now_ns - state.view_since_ns > patience_ns(state) and would_leave(state, now_ns, ready):
+    if now_ns - state.view_since_ns > view_wait_ns(state) and ask_to_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
         return
     gaps.ask_during_view_change(state, now_ns, ready)
     if state.job is not None:
-        log_install.go_on(state, now_ns, ready)
+        log_install.continue_install(state, now_ns, ready)
         return
     report(state, now_ns, ready)
     if state.is_primary:
         if state.job is None:
             try_choose(state, now_ns, ready)
     else:
-        log_install.ask_view(state, state.primary, state.view, ready)
+        log_install.request_view(state, state.primary, state.view, ready)

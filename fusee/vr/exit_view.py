@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import SILENCE_NS_MIN
 from fusee.vr import backoff
 from fusee.vr.messages import ExitView
-from fusee.vr.promises import may_speak
+from fusee.vr.promises import is_view_saved
 
 if TYPE_CHECKING:
     from fusee.vr.ready import Ready
@@ -30,9 +30,9 @@ OPERATOR_NS: Final = 2_000_000_000
 """
 
 
-def would_leave(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
+def ask_to_leave(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
     """Send ExitView to all peers. Return whether a quorum now wants to leave the view."""
-    if not (state.has_vote and may_speak(state)):
+    if not (state.has_vote and is_view_saved(state)):
         return False
     message = ExitView(epoch=state.epoch, view=state.view)
     ready.messages += [(slot, message) for slot in state.listeners]
@@ -41,7 +41,7 @@ def would_leave(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
 
 def on_exit_view(state: ReplicaState, slot: int, message: ExitView, now_ns: int) -> bool:
     """Count a member's ExitView. Return whether a quorum now wants to leave the current view."""
-    if message.view != state.view or not may_speak(state):
+    if message.view != state.view or not is_view_saved(state):
         return False
     return _count(state, slot, now_ns)
 
@@ -71,7 +71,7 @@ def silence_ns(state: ReplicaState) -> int:
     return max(_staggered(state, state.silence_ns), backoff_ns)
 
 
-def patience_ns(state: ReplicaState) -> int:
+def view_wait_ns(state: ReplicaState) -> int:
     """Return how long to wait for a view to begin. The wait grows with each failed view (V-5).
 
     The configured timeout doubles, not the one lengthened by lag (N-13): starting from 2 s, two

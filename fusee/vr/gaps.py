@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.vr import log_write
 from fusee.vr.messages import GetBatches
-from fusee.vr.repair import missed
+from fusee.vr.repair import batches_to_repair
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
@@ -51,7 +51,7 @@ def ask_during_view_change(state: ReplicaState, now_ns: int, ready: Ready) -> No
     if not (is_stalled or first_undecided_op(state)):
         return
     use_candidates(state, ready)
-    wanted = [one for one in missed(state) if is_stalled or one.op > state.commit_op]
+    wanted = [one for one in batches_to_repair(state) if is_stalled or one.op > state.commit_op]
     if wanted:
         _ask(state, wanted[:REWRITES_MAX], ready)
 

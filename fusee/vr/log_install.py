@@ -22,8 +22,8 @@ from fusee.vr.checkpoint import install, quorum_checkpoints
 from fusee.vr.commit import decide, set_commit
 from fusee.vr.log_selection import Diverged
 from fusee.vr.log_write import pump
-from fusee.vr.messages import GetBatches, GetView, Place, StartView
-from fusee.vr.promises import may_speak, may_vouch, save
+from fusee.vr.messages import BodyState, GetBatches, GetView, StartView
+from fusee.vr.promises import is_log_view_saved, is_view_saved, save
 from fusee.vr.ready import Install
 from fusee.vr.reconfig import epoch_end
 from fusee.vr.state import InstallJob, ReplicaStatus
@@ -55,7 +55,7 @@ def begin(
     links = [state.tail.id_at(op) for op in range(base.op + 1, state.commit_op + 1)] + [*links]
     for place, link in enumerate(links):
         entry = state.tail.get(link.op)
-        if entry is None or entry.hash != link.hash or entry.place is not Place.DURABLE:
+        if entry is None or entry.hash != link.hash or entry.place is not BodyState.DURABLE:
             rest = list(links[place:])
             break
         base = link
@@ -64,16 +64,16 @@ def begin(
     head = rest[-1] if rest else base
     state.job = InstallJob(state.view, start or head, commit, base, rest, {})
     state.may_ask_ns = now_ns
-    go_on(state, now_ns, ready)
+    continue_install(state, now_ns, ready)
 
 
-def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def continue_install(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the missing batch bodies, or submit the install once all have arrived (I-1)."""
     job = state.job
-    if job is None or job.is_submitted or not may_speak(state) or state.writing is not None:
+    if job is None or job.is_submitted or not is_view_saved(state) or state.writing is not None:
         return
     if not log_stage.is_complete(state, job):
-        log_stage.go_on(state, now_ns, ready)
+        log_stage.continue_staging(state, now_ns, ready)
         return
     missing = _missing(state, job)
     if missing and install.skip(state, job, missing[0].op):
@@ -101,7 +101,7 @@ def _missing(state: ReplicaState, job: InstallJob) -> list[BatchId]:
 
 def _body(state: ReplicaState, job: InstallJob, link: BatchId) -> Batch | None:
     entry = state.tail.get(link.op)
-    if entry is not None and entry.hash == link.hash and entry.place is not Place.DAMAGED:
+    if entry is not None and entry.hash == link.hash and entry.place is not BodyState.DAMAGED:
         return entry.batch
     return job.bodies.get(link)
 
@@ -116,7 +116,7 @@ def on_installed(state: ReplicaState, installed: Install, ready: Ready) -> None:
 
 
 def _adopt(state: ReplicaState, job: InstallJob, batches: Iterable[Batch], ready: Ready) -> None:
-    entries = [entry_of(batch, Place.DURABLE) for batch in batches]
+    entries = [entry_of(batch, BodyState.DURABLE) for batch in batches]
     if job.is_far:
         state.tail = LogTail(job.commit, entries)
         state.commit_op = OpNumber(max(job.commit.op, state.commit_op))
@@ -134,8 +134,8 @@ def _adopt(state: ReplicaState, job: InstallJob, batches: Iterable[Batch], ready
     state.vouch = job.start
     kept_op = max(state.tail.base.op, min(state.durable_op, job.base.op))
     state.durable[state.slot] = OpNumber(state.tail.first_not_durable(kept_op) - 1)
-    state.take_head()
-    epoch_end.look(state)
+    state.sync_head_from_tail()
+    epoch_end.rescan_tail(state)
     state.unwritten_op = state.head_op + 1
     job.is_installed = True
     if job.view != state.view:
@@ -153,7 +153,7 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
         state.status is not ReplicaStatus.VIEW_CHANGE
         or job is None
         or not job.is_installed  # The save was requested before the install finished.
-        or not may_vouch(state)
+        or not is_log_view_saved(state)
         or state.log_view != state.view
     ):
         return False
@@ -182,18 +182,18 @@ def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     state.view_since_ns = now_ns
     state.barrier_op = state.head_op
     decide(state)  # In a group of one, no ack will arrive to trigger the commit.
-    quorum_checkpoints.settle(state)  # Nor will a checkpoint report.
-    start_others(state, state.others, ready)
+    quorum_checkpoints.count_reports(state)  # Nor will a checkpoint report.
+    send_start_view(state, state.others, ready)
 
 
 # ---------------------------------------------------------------- StartView
 
 
-def start_others(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
+def send_start_view(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
     """Send StartView to `slots`. It identifies every batch that may be uncommitted on a backup."""
     assert state.is_normal
     assert state.is_primary
-    assert may_vouch(state)
+    assert is_log_view_saved(state)
     window_op = state.head_op - state.limits.window_batches
     base_op = max(state.tail.base.op, min(state.commit_op, window_op))
     # The links need hashes, so they start after the last gap. A primary's gaps are all committed.
@@ -212,10 +212,10 @@ def start_others(state: ReplicaState, slots: Iterable[int], ready: Ready) -> Non
 def on_get_view(state: ReplicaState, slot: int, message: GetView, ready: Ready) -> None:
     """On the primary, answer GetView with StartView."""
     if state.is_normal and state.is_primary and message.view <= state.view:
-        start_others(state, [slot], ready)
+        send_start_view(state, [slot], ready)
 
 
-def ask_view(state: ReplicaState, slot: int, view: int, ready: Ready) -> None:
+def request_view(state: ReplicaState, slot: int, view: int, ready: Ready) -> None:
     """Ask a primary for its view's log.
 
     Only this message may carry a view that is not saved (G-1).

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import NOTHING, Place
+from fusee.vr.messages import NOTHING, BodyState
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.vr.messages import DoViewChange
 
 
-class Chosen(msgspec.Struct, frozen=True):
+class SelectedLog(msgspec.Struct, frozen=True):
     """The selected log. `links` identifies its batches above the new primary's commit position.
 
     With `is_far`, the reports do not identify all batches between that position and `commit`.
@@ -41,7 +41,7 @@ class Chosen(msgspec.Struct, frozen=True):
     is_far: bool = False
 
 
-class Undecided(msgspec.Struct, frozen=True):
+class UndecidedBatch(msgspec.Struct, frozen=True):
     """The reports so far do not show whether `op` must be kept or may be dropped."""
 
     op: int
@@ -49,7 +49,7 @@ class Undecided(msgspec.Struct, frozen=True):
     """The hash of the batch, or empty if no report gives it."""
 
 
-class Opinion(StrEnum):
+class ReportedState(StrEnum):
     """The state of an undecided batch on one member, according to that member's report."""
 
     DAMAGED = "damaged"
@@ -71,8 +71,8 @@ def choose(
     said: Mapping[int, DoViewChange],
     quorum: int,
     start: BatchId = NOTHING,
-    given_up: Undecided | None = None,
-) -> Chosen | Undecided:
+    given_up: UndecidedBatch | None = None,
+) -> SelectedLog | UndecidedBatch:
     """Select the log above `own`, the new primary's commit position, or return the undecided op.
 
     `said` maps slots to their reports for one view. It must hold at least `quorum` (f + 1) reports,
@@ -84,7 +84,7 @@ def choose(
     """
     assert len(said) >= quorum
     log_view = max(change.log_view for change in said.values())
-    view = _Opinions(said, log_view)
+    view = _Reports(said, log_view)
     commit = max((start, *(change.commit for change in said.values())), key=lambda one: one.op)
     hashes = view.canonical(start)
     links: list[BatchId] = []
@@ -95,28 +95,28 @@ def choose(
             assert op > commit.op, "the hash of a committed op must be known"
             if not view.may_be_held(op):
                 break
-            if view.nacks_of_unknown(op) >= quorum or given_up == Undecided(op):
+            if view.nacks_of_unknown(op) >= quorum or given_up == UndecidedBatch(op):
                 break
-            return Undecided(op)
+            return UndecidedBatch(op)
         if op > commit.op:
             haves, nacks = view.count(op, known)
-            if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
+            if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):
                 break
             if not haves:
-                return Undecided(op, known)
+                return UndecidedBatch(op, known)
         links.append(BatchId(op, known))
-    return Chosen(tuple(links), commit, is_far)
+    return SelectedLog(tuple(links), commit, is_far)
 
 
-def opinion_of(change: DoViewChange, op: int) -> Opinion:
+def reported_state(change: DoViewChange, op: int) -> ReportedState:
     """Return the state of the undecided `op` according to one member's report."""
     if _abstains(change, op):
-        return Opinion.IN_DOUBT
+        return ReportedState.IN_DOUBT
     is_held = any(held.op == op for held in change.suffix)
-    return Opinion.DAMAGED if is_held else Opinion.ABSENT
+    return ReportedState.DAMAGED if is_held else ReportedState.ABSENT
 
 
-class _Opinions:
+class _Reports:
     """The reports of one view change, indexed for questions about single ops."""
 
     def __init__(self, said: Mapping[int, DoViewChange], log_view: int) -> None:
@@ -194,8 +194,8 @@ class _Opinions:
         for slot, change in self._said.items():
             held = self._held[slot].get(op)
             if held is not None and held.hash == known:
-                haves += held.place is not Place.DAMAGED
-                nacks += held.place is Place.MEMORY
+                haves += held.place is not BodyState.DAMAGED
+                nacks += held.place is BodyState.MEMORY
             elif not _abstains(change, op):
                 nacks += 1
         return haves, nacks

@@ -18,12 +18,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import BatchId
-from fusee.vr.backup import decoded
-from fusee.vr.batch_requests import ask_behind, may_ask
+from fusee.vr.backup import decode_batches
+from fusee.vr.batch_requests import may_ask, request_log_after
 from fusee.vr.checkpoint.install import rebase
 from fusee.vr.log_selection import Diverged
 from fusee.vr.ready import Stage
-from fusee.vr.state import InstallJob, Staged
+from fusee.vr.state import InstallJob, StagedRange
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -45,12 +45,12 @@ def begin(
 
     `start` is the head of the log that the view began with, or None if it begins with this log.
     """
-    base, head = _sound_base(state), links[-1] if links else commit
+    base, head = _intact_base(state), links[-1] if links else commit
     state.job = InstallJob(state.view, start or head, commit, base, [*links], {}, is_far=True)
     state.may_ask_ns = now_ns
 
 
-def _sound_base(state: ReplicaState) -> BatchId:
+def _intact_base(state: ReplicaState) -> BatchId:
     """Return the last batch of the local log's prefix that is committed, undamaged and on disk."""
     damaged = next((entry.op - 1 for entry in state.tail.damaged()), state.commit_op)
     # Stage damaged batches again too: the new tail will not remember that they need repair (V-13).
@@ -61,10 +61,10 @@ def is_complete(state: ReplicaState, job: InstallJob) -> bool:
     """Return whether all committed batches of the install are staged, or none needs to be."""
     if not job.is_far:
         return True
-    return not state.is_staging and state.staged == Staged(job.base, job.commit)
+    return not state.is_staging and state.staged == StagedRange(job.base, job.commit)
 
 
-def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def continue_staging(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the batches that follow the staged ones."""
     job, staged = state.job, state.staged
     assert job is not None
@@ -73,14 +73,14 @@ def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     rebase(state, job)
     if staged is None or staged.base != job.base or staged.head.op > job.commit.op:
         # Also start over if more is staged than this view knows to be committed.
-        staged = state.staged = Staged(job.base, job.base)
-    if job.checkpoint is None and staged.head.op < (own := _sound_base(state)).op < job.commit.op:
+        staged = state.staged = StagedRange(job.base, job.base)
+    if job.checkpoint is None and staged.head.op < (own := _intact_base(state)).op < job.commit.op:
         # Damage has been repaired since, so move the base forward. The batches after the damage may
         # exist nowhere else, and no checkpoint is fetched for what the local log holds (C-7).
-        staged = state.staged = Staged(own, own)
+        staged = state.staged = StagedRange(own, own)
         job.base = own
     if may_ask(state, now_ns):
-        ask_behind(state, staged.head, ready)
+        request_log_after(state, staged.head, ready)
 
 
 def on_range(state: ReplicaState, message: LogRange, ready: Ready) -> None:
@@ -92,7 +92,7 @@ def on_range(state: ReplicaState, message: LogRange, ready: Ready) -> None:
         return  # A duplicate reply.
     head = staged.head
     batches: list[Batch] = []
-    for batch in decoded(state, message.batches):
+    for batch in decode_batches(state, message.batches):
         if batch.op > job.commit.op:
             break
         if batch.op != head.op + 1 or batch.prev != head.hash:
@@ -114,7 +114,7 @@ def on_staged(state: ReplicaState, stage: Stage, now_ns: int) -> None:
     state.is_staging = False
     if state.checkpoints.fetch is not None:
         state.checkpoints.fetch.tries = 0  # The log after the checkpoint is arriving, so keep it.
-    if state.staged == Staged(stage.base, stage.after):
-        state.staged = Staged(stage.base, stage.head)
+    if state.staged == StagedRange(stage.base, stage.after):
+        state.staged = StagedRange(stage.base, stage.head)
         state.may_ask_ns = 0  # Progress: ask again at once and restart the timeout (V-5).
         state.view_since_ns = now_ns

@@ -15,7 +15,7 @@ from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.log.batch import DATA
 from fusee.log.superblock import BatchId
 from fusee.vr.log_selection import Diverged
-from fusee.vr.messages import Place
+from fusee.vr.messages import BodyState
 from fusee.vr.ready import Rewrite, Write
 from fusee.vr.reconfig import epoch_end
 from fusee.vr.tail import Entry
@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 
 def append(state: ReplicaState, batch: Batch) -> None:
     """Put a batch at the head of the log, in memory. `pump` writes it."""
-    state.tail.append(Entry(batch.op, batch.hash, batch.prev, Place.MEMORY, batch, len(batch.data)))
+    state.tail.append(
+        Entry(batch.op, batch.hash, batch.prev, BodyState.MEMORY, batch, len(batch.data))
+    )
     state.head_op, state.head_hash = batch.op, batch.hash
     state.head_ts_us = max(state.head_ts_us, batch.ts_us)
     if batch.kind != DATA:
@@ -75,7 +77,7 @@ def _mark_durable(state: ReplicaState, batches: Iterable[Batch], log_gen: int) -
     for batch in batches:
         entry = state.tail.get(batch.op)
         if log_gen == state.log_gen and entry is not None and entry.hash == batch.hash:
-            entry.place = Place.DURABLE
+            entry.place = BodyState.DURABLE
             has_marked = True
     return has_marked and advance(state)
 
@@ -99,7 +101,7 @@ def advance(state: ReplicaState) -> bool:
 def repair(state: ReplicaState, batch: Batch, ready: Ready) -> None:
     """Rewrite a damaged batch from a good copy (H-1). A copy with another hash is ignored (H-4)."""
     entry = state.tail.get(batch.op)
-    if entry is not None and entry.hash == batch.hash and entry.place is Place.DAMAGED:
+    if entry is not None and entry.hash == batch.hash and entry.place is BodyState.DAMAGED:
         if entry.prev not in (b"", batch.prev):
             raise Diverged(batch.op, "a repaired batch does not follow the one before it (H-9)")
         state.tail.mend(entry, batch)

@@ -18,10 +18,10 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.format_levels import INITIAL_LEVEL
-from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered
+from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark
 
 
-class Place(IntEnum):
+class BodyState(IntEnum):
     """The state of a batch's body on one replica (docs/internals/replication.md)."""
 
     MEMORY = 0
@@ -34,13 +34,13 @@ class Place(IntEnum):
     """
 
 
-class Held(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class BatchSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The identity and state of one batch in a log. `prev` is empty if it is unknown."""
 
     op: int
     hash: bytes
     prev: bytes
-    place: Place = Place.DURABLE
+    place: BodyState = BodyState.DURABLE
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, tag_field="type", gc=False):
@@ -114,9 +114,9 @@ class DoViewChange(Message, frozen=True, tag=5):
     """The first op that the sender may or may not have acknowledged, or 0 if there is none."""
     unknown_op_max: int
     """The last such op."""
-    suffix: tuple[Held, ...]
+    suffix: tuple[BatchSummary, ...]
     """Every op above `commit`, in order."""
-    remembered: tuple[Remembered, ...] = ()
+    remembered: tuple[MemberWatermark, ...] = ()
     """What the sender knows about the other members' earlier starts, views and acks (RM-3)."""
     clock_us: int = 0
     """The sender's wall clock, or 0 if not reported."""
@@ -129,7 +129,7 @@ class StartView(Message, frozen=True, tag=6):
     """The head of the log with which the view began."""
     commit: BatchId
     base: BatchId
-    links: tuple[Held, ...]
+    links: tuple[BatchSummary, ...]
 
 
 class GetView(Message, frozen=True, tag=7):
@@ -177,7 +177,7 @@ class EpochBegun(Message, frozen=True, tag=12):
 class Reminder(Message, frozen=True, tag=13):
     """What the sender knows about each member. The receiver checks its own row for a rollback."""
 
-    remembered: tuple[Remembered, ...]
+    remembered: tuple[MemberWatermark, ...]
     backoff_ns: int = 0
     """The sender's back-off (N-14)."""
     head_op: int = -1
@@ -190,7 +190,7 @@ class Introduction(Message, frozen=True, tag=14):
     It identifies the sender's directory and its current start (RM-2).
     """
 
-    own: Remembered
+    own: MemberWatermark
     fault: str = ""
     """Why the sender is barred from the group, or empty if it is not."""
     readable_level: int = INITIAL_LEVEL

@@ -28,7 +28,7 @@ from fusee.vr.checkpoint import quorum_checkpoints
 from fusee.vr.commit import decide
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import Prepare
-from fusee.vr.promises import may_vouch
+from fusee.vr.promises import is_log_view_saved
 from fusee.vr.quorum import quorum_op
 from fusee.vr.reconfig import learners
 from fusee.vr.state import ReplicaStatus
@@ -103,11 +103,11 @@ def can_propose(state: ReplicaState) -> bool:
         and state.ending is None
         and state.head_op - state.commit_op < state.limits.window_batches
         and state.head_op - state.durable[state.slot] < state.limits.lag_batches
-        and (state.head_op > state.barrier_op or _knows_the_time(state))
+        and (state.head_op > state.barrier_op or _knows_head_time(state))
     )
 
 
-def _knows_the_time(state: ReplicaState) -> bool:
+def _knows_head_time(state: ReplicaState) -> bool:
     """Return whether the head's timestamp is known. The next batch must not be older (TM-1).
 
     It is unknown while a head inherited from an earlier view is damaged.
@@ -140,7 +140,7 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
         return
     count_ack(state, slot, message.durable)
     if slot >= state.member_count:
-        learners.on_learned(state, slot, message, now_ns)
+        learners.on_learner_ack(state, slot, message, now_ns)
         return
     if not message.echo_ns:
         state.announced_op = -1  # The member has not heard a heartbeat of this view yet.
@@ -173,6 +173,6 @@ def after_write(state: ReplicaState, ready: Ready, *, has_moved: bool) -> None:
     if has_moved and state.status is ReplicaStatus.NORMAL:
         if state.is_primary:
             decide(state)
-        elif may_vouch(state):
+        elif is_log_view_saved(state):
             send_ack(state, ready)
     log_write.pump(state, ready)

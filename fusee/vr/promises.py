@@ -48,11 +48,11 @@ def on_saved(state: ReplicaState, saved: Save, ready: Ready) -> bool:
     return is_all
 
 
-def may_speak(state: ReplicaState) -> bool:
+def is_view_saved(state: ReplicaState) -> bool:
     """Return whether the current view is durable, so that messages may carry it (G-1)."""
     return state.saved_view == state.view
 
 
-def may_vouch(state: ReplicaState) -> bool:
+def is_log_view_saved(state: ReplicaState) -> bool:
     """Return whether view and log view are durable, so that messages may describe the log (G-2)."""
     return state.saved_view == state.view and state.saved_log_view == state.log_view

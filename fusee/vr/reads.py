@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.clock import FOREVER_NS
-from fusee.vr.commit import beat
+from fusee.vr.commit import send_heartbeat
 
 if TYPE_CHECKING:
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
 
 
-class Read(msgspec.Struct, frozen=True, gc=False):
+class PendingRead(msgspec.Struct, frozen=True, gc=False):
     """A read that waits for confirmation. The caller chooses `token` to identify it."""
 
     token: int
@@ -42,9 +42,9 @@ def ask(state: ReplicaState, token: int, now_ns: int, ready: Ready) -> bool:
     if not (state.is_normal and state.is_primary) or state.is_abdicated:
         return False
     head_op = max(state.head_op, state.barrier_op)
-    state.reads.append(Read(token, now_ns, head_op))
+    state.reads.append(PendingRead(token, now_ns, head_op))
     if len(state.reads) == 1:
-        beat(state, now_ns, ready)
+        send_heartbeat(state, now_ns, ready)
     return True
 
 
@@ -69,7 +69,7 @@ def confirm(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if not state.reads:
         return
     followed_ns = quorum_ns(state)
-    waiting: list[Read] = []
+    waiting: list[PendingRead] = []
     for read in state.reads:
         if read.asked_ns <= followed_ns and read.head_op <= state.commit_op:
             ready.confirmed.append(read.token)
@@ -78,4 +78,4 @@ def confirm(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     has_progress = len(waiting) < len(state.reads)
     state.reads = waiting
     if waiting and has_progress:
-        beat(state, now_ns, ready)
+        send_heartbeat(state, now_ns, ready)

@@ -13,10 +13,10 @@ from __future__ import annotations
 import msgspec
 
 from fusee.log.batch import Batch
-from fusee.log.superblock import BatchId, Checkpoint, Remembered, Unknown
+from fusee.log.superblock import BatchId, Checkpoint, MemberWatermark, UncertainOps
 from fusee.vr.checkpoint.store_duties import StoreDuty
 from fusee.vr.messages import AnyMessage
-from fusee.vr.reconfig.members import Table
+from fusee.vr.reconfig.members import MemberTable
 
 
 class Save(msgspec.Struct, frozen=True):
@@ -25,10 +25,10 @@ class Save(msgspec.Struct, frozen=True):
     view: int
     log_view: int
     vouch: BatchId
-    unknown: Unknown | None
-    table: Table = Table()
+    unknown: UncertainOps | None
+    table: MemberTable = MemberTable()
     """The member table. It is written if its epoch is later than the superblock's."""
-    remembered: tuple[Remembered, ...] = ()
+    remembered: tuple[MemberWatermark, ...] = ()
     is_barred: bool = False
     """Whether this directory must never act as a member again (L-5)."""
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import Place
+from fusee.vr.messages import BodyState
 from fusee.vr.ready import Rewrite
 
 if TYPE_CHECKING:
@@ -27,12 +27,12 @@ def on_lost(state: ReplicaState, batch: BatchId, ready: Ready) -> None:
     if entry is None or entry.is_on_disk_only:
         if state.others:
             state.lost[batch.op] = batch.hash
-    elif entry.place is Place.DURABLE and entry.batch and batch.op not in state.rewriting:
+    elif entry.place is BodyState.DURABLE and entry.batch and batch.op not in state.rewriting:
         state.rewriting.add(batch.op)
         ready.rewrites.append(Rewrite(entry.batch, state.log_gen))
 
 
-def missed(state: ReplicaState) -> list[BatchId]:
+def batches_to_repair(state: ReplicaState) -> list[BatchId]:
     """Return the damaged batches to request from peers, except those that a checkpoint covers."""
     covered_op = state.checkpoints.own.op
     state.lost = {op: known for op, known in state.lost.items() if op > covered_op}

@@ -65,7 +65,7 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.superblock import BatchId, Member
     from fusee.vr.checkpoint.store_duties import StoreOutcome
-    from fusee.vr.log_selection import Undecided
+    from fusee.vr.log_selection import UndecidedBatch
     from fusee.vr.messages import AnyMessage
     from fusee.vr.state import ReplicaState
 
@@ -206,7 +206,7 @@ class Replica:
         learners.forgo(self.state, members)
         return self.look(Ready(), now_ns)
 
-    def give_up(self, batch: Undecided) -> bool:
+    def give_up(self, batch: UndecidedBatch) -> bool:
         """On an operator's request, let the next view's log end before an unrecoverable batch
         (V-14).
 
@@ -275,7 +275,7 @@ class Replica:
         ready = Ready()
         state = self.state
         is_suspect = slot == state.primary and not state.is_primary
-        if is_suspect and state.is_normal and exit_view.would_leave(state, now_ns, ready):
+        if is_suspect and state.is_normal and exit_view.ask_to_leave(state, now_ns, ready):
             view_change.enter(state, state.view + 1, now_ns, ready)
         return self.look(ready, now_ns)
 
@@ -321,15 +321,15 @@ class Replica:
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
             rollback_detection.remind(state, [slot], ready)
             return ready
-        if message.view > state.view and not self._is_ahead(slot, message, now_ns, ready):
+        if message.view > state.view and not self._on_later_view(slot, message, now_ns, ready):
             return ready
         try:
             self._dispatch(slot, message, now_ns, ready)
-        except rollback_detection.SetBack as fault:
-            return self.look(rollback_detection.resign(state, fault), now_ns)
+        except rollback_detection.RollbackDetected as fault:
+            return self.look(rollback_detection.bar_replica(state, fault), now_ns)
         return self.look(ready, now_ns)
 
-    def _is_ahead(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
+    def _on_later_view(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
         """React to a message of a later view. Return whether to dispatch it as well (V-2).
 
         This never changes the log or enters status normal. Both need the log of that view.
@@ -346,7 +346,7 @@ class Replica:
             return True  # These do not depend on the view.
         # Heartbeats bypass the rate limit, which a replica that fetches an old view's log uses up.
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
-            log_install.ask_view(state, slot, message.view, ready)
+            log_install.request_view(state, slot, message.view, ready)
         return False
 
     def _dispatch(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> None:
@@ -374,7 +374,7 @@ class Replica:
                 catch_up.on_get_batches(state, slot, message, ready)
             case Batches():
                 if catch_up.on_batches(state, message, ready):
-                    log_install.go_on(state, now_ns, ready)
+                    log_install.continue_install(state, now_ns, ready)
             case Reminder():
                 rollback_detection.on_reminder(state, slot, message, ready)
             case Introduction():
@@ -387,7 +387,7 @@ class Replica:
     def _on_exit_view(self, slot: int, message: ExitView, now_ns: int, ready: Ready) -> None:
         state = self.state
         if message.view < state.view and state.is_normal and state.is_primary:
-            log_install.start_others(state, [slot], ready)
+            log_install.send_start_view(state, [slot], ready)
         elif exit_view.on_exit_view(state, slot, message, now_ns):
             view_change.enter(state, state.view + 1, now_ns, ready)
 
@@ -396,9 +396,9 @@ class Replica:
         ready.is_routine = self.state.is_steady = False
         if self.state.status is ReplicaStatus.BARRED:
             return ready
-        epochs.turn(self.state, now_ns, ready)
-        dispatch.look(self.state, now_ns, ready)
-        view_change.on_nothing_under_way(self.state, now_ns, ready)
+        epochs.begin_if_committed(self.state, now_ns, ready)
+        dispatch.advance_checkpoints(self.state, now_ns, ready)
+        view_change.continue_view_change(self.state, now_ns, ready)
         reads.confirm(self.state, now_ns, ready)
         self.state.check()
         self.state.is_steady = steady_state.is_steady(self.state)

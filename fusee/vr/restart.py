@@ -48,8 +48,8 @@ def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     assert state.status is ReplicaStatus.RECOVERING
     state.view_since_ns = now_ns
     state.unwritten_op = state.head_op + 1
-    state.checkpoints.found_op = max(state.head_op, state.unknown_op_max)
-    epoch_end.look(state)
+    state.checkpoints.recovered_op_max = max(state.head_op, state.unknown_op_max)
+    epoch_end.rescan_tail(state)
     if state.view > state.log_view:
         state.status = ReplicaStatus.VIEW_CHANGE
     elif state.is_primary:

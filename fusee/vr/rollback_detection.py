@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
-from fusee.log.superblock import Remembered
+from fusee.log.superblock import MemberWatermark
 from fusee.vr import announcements, backoff
 from fusee.vr.messages import Introduction, Reminder
 from fusee.vr.promises import save
@@ -36,14 +36,14 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 
-class SetBack(Exception):
+class RollbackDetected(Exception):
     """This replica's directory lacks a start, view or ack that its peers remember. It must stop."""
 
 
 # ---------------------------------------------------------------- remembering peers
 
 
-def gather(state: ReplicaState) -> None:
+def record_acks(state: ReplicaState) -> None:
     """Add each member's latest ack in the current view to `state.remembered` (RM-1)."""
     if not state.is_normal:
         return
@@ -51,7 +51,7 @@ def gather(state: ReplicaState) -> None:
         op = _acked_op(state, row.slot)
         if op and row.slot != state.slot:
             view, epoch = state.view, state.epoch
-            _note(state, Remembered(row.incarnation, 0, b"", view, epoch, view, op))
+            _note(state, MemberWatermark(row.incarnation, 0, b"", view, epoch, view, op))
 
 
 def _acked_op(state: ReplicaState, slot: int) -> int:
@@ -60,12 +60,12 @@ def _acked_op(state: ReplicaState, slot: int) -> int:
     return state.acked[slot] if slot < len(state.acked) else 0
 
 
-def _note(state: ReplicaState, new: Remembered) -> bool:
+def _note(state: ReplicaState, new: MemberWatermark) -> bool:
     """Merge `new` into the member's row, keeping the later values.
 
     Return whether it has restarted.
     """
-    known = state.remembered.get(new.incarnation) or Remembered(new.incarnation)
+    known = state.remembered.get(new.incarnation) or MemberWatermark(new.incarnation)
     is_later = new.boot > known.boot
     if is_later:
         known = replace(known, boot=new.boot, life=new.life)
@@ -89,58 +89,60 @@ def forget_others(state: ReplicaState) -> None:
 # ---------------------------------------------------------------- checking this replica
 
 
-def hear(state: ReplicaState, rows: Iterable[Remembered]) -> None:
+def merge_remembered(state: ReplicaState, rows: Iterable[MemberWatermark]) -> None:
     """Merge the rows that a peer remembers.
 
-    Raises `SetBack` if this replica is behind its own row.
+    Raises `RollbackDetected` if this replica is behind its own row.
     """
     members = {row.incarnation for row in state.table.members}
     for row in rows:
         if row.incarnation == state.incarnation:
-            _judge(state, row)
+            _check_own_row(state, row)
         elif row.incarnation in members:
             _note(state, row)
 
 
-def _judge(state: ReplicaState, said: Remembered) -> None:
-    """Raise `SetBack` unless this directory has the start, view and ack that a peer remembers
-    (RM-2).
+def _check_own_row(state: ReplicaState, said: MemberWatermark) -> None:
+    """Raise `RollbackDetected` unless this directory has the start, view and ack that a peer
+    remembers (RM-2).
     """
-    if said.boot > state.boot or not _had_life(state, said):
-        raise SetBack(
+    if said.boot > state.boot or not _is_own_start(state, said):
+        raise RollbackDetected(
             f"its peers saw start {said.boot} of another copy, and this is start {state.boot}"
         )
     if said.view > state.view:
-        raise SetBack(f"it had entered view {said.view}, but its directory has view {state.view}")
-    _judge_log(state, said.log_view, said.op)
+        raise RollbackDetected(
+            f"it had entered view {said.view}, but its directory has view {state.view}"
+        )
+    _check_own_log(state, said.log_view, said.op)
 
 
-def _had_life(state: ReplicaState, said: Remembered) -> bool:
+def _is_own_start(state: ReplicaState, said: MemberWatermark) -> bool:
     """Return whether the remembered start was one of this directory, or is too old to check."""
     place = len(state.lives) - 1 - (state.boot - said.boot)
     return place < 0 or said.life in (b"", state.lives[place])
 
 
-def _judge_log(state: ReplicaState, log_view: int, op: int) -> None:
+def _check_own_log(state: ReplicaState, log_view: int, op: int) -> None:
     # Damaged and uncertain ops count as present: the replica does not deny having acked them.
     if (log_view, op) > (state.log_view, max(state.head_op, state.unknown_op_max)):
-        raise SetBack(
+        raise RollbackDetected(
             f"it acknowledged batch {op} in view {log_view}, but its directory ends with batch"
             f" {state.head_op} of view {state.log_view}"
         )
 
 
-def hear_acked(state: ReplicaState, acked: tuple[int, ...]) -> None:
+def on_acked(state: ReplicaState, acked: tuple[int, ...]) -> None:
     """Record the acks in a heartbeat.
 
-    Raises `SetBack` if this replica's log ends before its own.
+    Raises `RollbackDetected` if this replica's log ends before its own.
     """
     state.acked = acked
     if state.slot < len(acked):
-        _judge_log(state, state.view, acked[state.slot])
+        _check_own_log(state, state.view, acked[state.slot])
 
 
-def resign(state: ReplicaState, fault: SetBack) -> Ready:
+def bar_replica(state: ReplicaState, fault: RollbackDetected) -> Ready:
     """Bar this replica and send the reason to its peers.
 
     It stops once the superblock records that.
@@ -172,7 +174,7 @@ def on_connected(state: ReplicaState, slot: int, ready: Ready) -> None:
 
 def remind(state: ReplicaState, slots: Iterable[int], ready: Ready) -> None:
     """Send everything that this replica remembers about all members to `slots`."""
-    gather(state)
+    record_acks(state)
     rows = tuple(state.remembered.values())
     tells_head = state.table.format_level >= FormatLevel.PRIMARY_HEAD
     head_op = state.head_op if tells_head and state.is_normal and state.is_primary else -1
@@ -186,7 +188,7 @@ def on_reminder(state: ReplicaState, slot: int, message: Reminder, ready: Ready)
     Otherwise an old copy that is started while the real replica runs would look like a later start,
     and the real replica would be barred.
     """
-    hear(state, message.remembered)
+    merge_remembered(state, message.remembered)
     backoff.adopt(state, message.backoff_ns)
     _limit_doubt(state, message, ready)
     ready.messages.append((slot, _introduction(state, "")))
@@ -214,7 +216,7 @@ def _limit_doubt(state: ReplicaState, message: Reminder, ready: Ready) -> None:
 
 def _introduction(state: ReplicaState, fault: str) -> Introduction:
     life = state.lives[-1] if state.lives else b""
-    own = Remembered(state.incarnation, state.boot, life, state.saved_view)
+    own = MemberWatermark(state.incarnation, state.boot, life, state.saved_view)
     return Introduction(
         epoch=state.epoch,
         view=state.saved_view,
@@ -241,7 +243,7 @@ def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready
         # Save once per start of the peer, so that a rollback is detected even if this replica
         # restarts.
         state.has_more_to_save = True
-        gather(state)
+        record_acks(state)
         save(state, ready)
 
 
@@ -250,13 +252,13 @@ def on_introduction(state: ReplicaState, slot: int, message: Introduction, ready
 
 def on_report(state: ReplicaState, slot: int, message: DoViewChange) -> None:
     """Check and merge the rows in a DoViewChange, and remember that its sender is in that view."""
-    hear(state, message.remembered)
+    merge_remembered(state, message.remembered)
     if slot != state.slot and slot < len(state.table.members):
         incarnation = state.table.members[slot].incarnation
-        _note(state, Remembered(incarnation, view=message.view))
+        _note(state, MemberWatermark(incarnation, view=message.view))
 
 
-def believed(state: ReplicaState) -> dict[int, DoViewChange]:
+def trusted_reports(state: ReplicaState) -> dict[int, DoViewChange]:
     """Return the reports that do not deny any ack known from their senders (RM-3)."""
     denying: set[int] = set()
     for row in state.table.members:

@@ -15,16 +15,16 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BATCHES_MAX
 from fusee.log.batch import Batch
-from fusee.log.superblock import BatchId, Checkpoint, Member, Remembered, Unknown
+from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark, UncertainOps
 from fusee.vr.announcements import Announcement, limit_right_to_act
 from fusee.vr.backoff import Backoff
-from fusee.vr.checkpoint.quorum_checkpoints import Checkpoints
+from fusee.vr.checkpoint.quorum_checkpoints import CheckpointState
 from fusee.vr.clocks import UNBOUNDED, TimeBounds
-from fusee.vr.log_selection import Opinion, Undecided
+from fusee.vr.log_selection import ReportedState, UndecidedBatch
 from fusee.vr.messages import NOTHING, DoViewChange
 from fusee.vr.quorum import quorum_size
-from fusee.vr.reconfig.learners import Wish
-from fusee.vr.reconfig.members import Table
+from fusee.vr.reconfig.learners import PendingTable
+from fusee.vr.reconfig.members import MemberTable
 from fusee.vr.tail import LogTail
 
 MS = 1_000_000
@@ -44,7 +44,7 @@ class ReplicaStatus(Enum):
     """
 
 
-class Timing(msgspec.Struct, frozen=True):
+class ProtocolTiming(msgspec.Struct, frozen=True):
     """The protocol's timeouts. docs/internals/replication.md explains the defaults."""
 
     heartbeat_ns: int = 10 * MS
@@ -74,7 +74,7 @@ class Limits(msgspec.Struct, frozen=True):
     """Committed batches are dropped sooner if the tail exceeds this size."""
 
 
-class Staged(msgspec.Struct, frozen=True):
+class StagedRange(msgspec.Struct, frozen=True):
     """The range of committed batches in the open bracket: after `base`, up to `head`."""
 
     base: BatchId
@@ -137,18 +137,18 @@ class ReplicaState(msgspec.Struct):
     """Whether something other than the views has changed and needs another superblock update."""
     vouch: BatchId = NOTHING
     """The head of the log with which `log_view` began."""
-    unknown: Unknown | None = None
+    unknown: UncertainOps | None = None
     unknown_op_max: int = 0
 
     # Membership.
     incarnation: bytes = b""
     """The ID of this replica's directory, which determines its slot in the table (M-10)."""
-    table: Table = Table()
+    table: MemberTable = MemberTable()
     was_member: bool = True
     """For a replica without a vote: True if it was replaced, False if it is a learner."""
-    ending: Table | None = None
+    ending: MemberTable | None = None
     """The next member table, once the batch that ends the epoch is in the log, committed or not."""
-    wish: Wish | None = None
+    wish: PendingTable | None = None
     """The reconfiguration requested from this primary, with the progress of its learners."""
     guests: tuple[Member, ...] = ()
     """Peers that get the same messages as members but have no vote: learners, and replaced members
@@ -167,7 +167,7 @@ class ReplicaState(msgspec.Struct):
     """How many times this directory has been started."""
     lives: tuple[bytes, ...] = ()
     """The random IDs of its most recent starts, ending with the current one."""
-    remembered: dict[bytes, Remembered] = {}
+    remembered: dict[bytes, MemberWatermark] = {}
     """What is known of each peer, by incarnation. Acks of the current view are added on demand."""
     acked: tuple[int, ...] = ()
     """On a backup, each member's ack in the current view, by slot, from the last heartbeat."""
@@ -193,7 +193,7 @@ class ReplicaState(msgspec.Struct):
     repaired: int = 0
     """How many damaged batches and superblock copies this process has repaired."""
 
-    checkpoints: Checkpoints = msgspec.field(default_factory=Checkpoints)
+    checkpoints: CheckpointState = msgspec.field(default_factory=CheckpointState)
 
     # The view change. Votes and reports are valid for one view only (VOL-1).
     leaving: dict[int, int] = {}
@@ -201,19 +201,19 @@ class ReplicaState(msgspec.Struct):
     suspect_until_ns: int = 0
     """Until this time the replica asks to leave the view, even if its primary is responsive."""
     changes: dict[int, DoViewChange] = {}
-    undecided: Undecided | None = None
+    undecided: UndecidedBatch | None = None
     """The batch that blocked log selection in a view that this replica was to lead, if any."""
-    opinions: dict[int, Opinion] = {}
+    opinions: dict[int, ReportedState] = {}
     """The state of that batch on each member."""
-    given_up: Undecided | None = None
+    given_up: UndecidedBatch | None = None
     """The batch that an operator has abandoned.
 
     Cleared when a view begins on any replica (V-14).
     """
-    heard_log_view: int = 0
+    newest_reported_log_view: int = 0
     """The newest log view in any report of this epoch."""
     job: InstallJob | None = None
-    staged: Staged | None = None
+    staged: StagedRange | None = None
     """The staged range. It is committed, so it stays valid across views (I-6)."""
     is_staging: bool = False
     view_since_ns: int = 0
@@ -226,7 +226,7 @@ class ReplicaState(msgspec.Struct):
     heard_ns: dict[int, int] = {}
     quorum_until_ns: int = 0
     """When the primary's right to act expires, based on the last reply of a quorum (SD-1)."""
-    overslept_ns: int = 0
+    tick_delay_ns: int = 0
     """The total delay of this primary's ticks since a quorum last replied."""
     echo_ns: int = 0
     """`sent_ns` of the newest heartbeat that this backup received."""
@@ -258,11 +258,11 @@ class ReplicaState(msgspec.Struct):
     the link is assumed to be slower than 1 MB/s (H-6).
     """
     reads: list[Any] = []
-    """`fusee.vr.reads.Read`s that wait for a quorum, the oldest first."""
+    """`fusee.vr.reads.PendingRead`s that wait for a quorum, the oldest first."""
     barrier_op: int = 0
     """The head that this primary inherited. Reads and refusals wait until it is committed."""
 
-    timing: Timing = Timing()
+    timing: ProtocolTiming = ProtocolTiming()
     limits: Limits = Limits()
 
     # Adaptive timeouts, and readiness to lead.
@@ -351,7 +351,7 @@ class ReplicaState(msgspec.Struct):
         """Identity of the last batch known to be committed."""
         return self.tail.id_at(self.commit_op)
 
-    def take_head(self) -> None:
+    def sync_head_from_tail(self) -> None:
         """Copy the head from the tail, after entries were added or replaced."""
         head = self.tail.head
         self.head_op, self.head_hash = OpNumber(head.op), BatchHash(head.hash)

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.vr.promises import may_vouch
+from fusee.vr.promises import is_log_view_saved
 from fusee.vr.reads import is_followed
 from fusee.vr.repair import is_missing
 
@@ -25,7 +25,7 @@ def is_steady(state: ReplicaState) -> bool:
     """Return whether only normal operation is in progress. Valid at the end of `Replica.look`."""
     return (
         state.is_normal
-        and may_vouch(state)
+        and is_log_view_saved(state)
         and state.ending is None
         and not is_missing(state)
         and _has_no_checkpoint_work(state)

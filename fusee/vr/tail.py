@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import NOTHING, Held, Place
+from fusee.vr.messages import NOTHING, BatchSummary, BodyState
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,7 +31,7 @@ class Entry(msgspec.Struct, gc=False):
     op: int
     hash: bytes
     prev: bytes
-    place: Place
+    place: BodyState
     batch: Batch | None
     size_bytes: int = 0
     """How much memory the body takes."""
@@ -39,14 +39,14 @@ class Entry(msgspec.Struct, gc=False):
     @property
     def is_on_disk_only(self) -> bool:
         """Whether the body is durable and no longer in memory. Such a batch is committed."""
-        return self.batch is None and self.place is Place.DURABLE
+        return self.batch is None and self.place is BodyState.DURABLE
 
-    def held(self) -> Held:
+    def held(self) -> BatchSummary:
         """Return this entry as it appears in DoViewChange and StartView."""
-        return Held(self.op, self.hash, self.prev, self.place)
+        return BatchSummary(self.op, self.hash, self.prev, self.place)
 
 
-def entry_of(batch: Batch, place: Place) -> Entry:
+def entry_of(batch: Batch, place: BodyState) -> Entry:
     """Return the entry for a batch whose body is in memory."""
     return Entry(batch.op, batch.hash, batch.prev, place, batch, len(batch.data))
 
@@ -108,7 +108,7 @@ class LogTail:
         self._entries.append(entry)
         self.head = BatchId(entry.op, entry.hash)
         self.size_bytes += entry.size_bytes
-        if entry.place is Place.DAMAGED:
+        if entry.place is BodyState.DAMAGED:
             self._damaged.append(entry)
 
     def replace_after(self, op: int, entries: Sequence[Entry]) -> None:
@@ -122,7 +122,8 @@ class LogTail:
         """Return the first op above `above_op` whose body is not durable, head + 1 if none."""
         op, first_op = above_op + 1, self.base.op + 1
         while (
-            first_op <= op <= self.head.op and self._entries[op - first_op].place is Place.DURABLE
+            first_op <= op <= self.head.op
+            and self._entries[op - first_op].place is BodyState.DURABLE
         ):
             op += 1
         return op
@@ -134,7 +135,7 @@ class LogTail:
         """
         batches: list[Batch] = []
         for entry in self._entries[from_op - self.base.op - 1 :] if from_op > self.base.op else ():
-            if entry.place is Place.MEMORY:
+            if entry.place is BodyState.MEMORY:
                 assert entry.batch is not None, "a batch in memory without its body"
                 bytes_max -= len(entry.batch.data)
                 if batches and bytes_max < 0:
@@ -147,19 +148,19 @@ class LogTail:
     def first_in_memory(self) -> int:
         """Return the first op that is in memory only, or head + 1 if there is none."""
         for entry in self._entries:
-            if entry.place is Place.MEMORY:
+            if entry.place is BodyState.MEMORY:
                 return entry.op
         return self.head_op + 1
 
     def damaged(self) -> list[Entry]:
         """Return the entries whose body is damaged."""
-        return [entry for entry in self._damaged if entry.place is Place.DAMAGED]
+        return [entry for entry in self._damaged if entry.place is BodyState.DAMAGED]
 
     def _look_through(self) -> None:
         """Recompute the head, the damaged entries and the size. Every commit reads them."""
         last = self._entries[-1] if self._entries else self.base
         self.head = BatchId(last.op, last.hash)
-        self._damaged = [entry for entry in self._entries if entry.place is Place.DAMAGED]
+        self._damaged = [entry for entry in self._entries if entry.place is BodyState.DAMAGED]
         if not self._damaged:
             self.candidates.clear()
         self.size_bytes = sum(entry.size_bytes for entry in self._entries)
@@ -189,7 +190,7 @@ class LogTail:
         count = 0
         for entry in self._entries:
             is_surplus = entry.op <= op - kept_batches or self.size_bytes > kept_bytes
-            if entry.op > op or entry.place is Place.DAMAGED or not is_surplus:
+            if entry.op > op or entry.place is BodyState.DAMAGED or not is_surplus:
                 break
             self.size_bytes -= entry.size_bytes
             count += 1

@@ -75,7 +75,9 @@ class Tickets:
         self.bytes_undecided += size_bytes
         return groups, size_bytes
 
-    def take_over(self, groups: Sequence[tuple[Ticket, ShardId, bytes]], size_bytes: int) -> None:
+    def adopt_waiting(
+        self, groups: Sequence[tuple[Ticket, ShardId, bytes]], size_bytes: int
+    ) -> None:
         """Append groups that another `Tickets` has numbered. They must continue the sequence."""
         assert groups[0][0] == self.appended + 1, "tickets are dense"
         self.waiting += groups

@@ -24,7 +24,7 @@ LAG_SILENCE_NS_MAX = 2_000_000_000
 """Lag alone lengthens the silence timeout up to this."""
 
 
-def judge(state: ReplicaState) -> None:
+def update_silence_timeout(state: ReplicaState) -> None:
     """On the primary, set the group's silence timeout from the worst lag, before each heartbeat."""
     if len(state.lags_ns) + 1 < state.quorum:
         return  # Too few replies in this view. Keep the previous primary's timeout.

@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import View
 from fusee.vr import backoff, clocks, gaps, log_install, log_stage, rollback_detection
 from fusee.vr.commit import set_commit
-from fusee.vr.log_selection import Chosen, Undecided, choose, opinion_of
+from fusee.vr.log_selection import SelectedLog, UndecidedBatch, choose, reported_state
 from fusee.vr.messages import NOTHING, DoViewChange
-from fusee.vr.promises import may_vouch, save
+from fusee.vr.promises import is_log_view_saved, save
 from fusee.vr.state import ReplicaStatus
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     if state.status is ReplicaStatus.NORMAL:
         state.views_failed = 0
         ready.has_new_role = True
-        rollback_detection.gather(state)
+        rollback_detection.record_acks(state)
         if state.is_primary and backoff.on_deposed(state, now_ns):
             rollback_detection.remind(state, state.others, ready)
     state.acked = ()
@@ -70,7 +70,7 @@ def may_report(state: ReplicaState) -> bool:
         and state.job is None
         and state.writing is None
         and not state.rewriting
-        and may_vouch(state)
+        and is_log_view_saved(state)
     )
 
 
@@ -82,12 +82,12 @@ def report(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     start = state.table.start
     if start.op > state.commit_op and state.tail.holds(start):
         set_commit(state, start.op)
-    change = _opinion(state, clocks.said_us(state, now_ns))
+    change = _make_report(state, clocks.wall_clock_us(state, now_ns))
     ready.messages += [(slot, change) for slot in state.listeners]
     on_do_view_change(state, state.slot, change, now_ns, ready)
 
 
-def _opinion(state: ReplicaState, clock_us: int) -> DoViewChange:
+def _make_report(state: ReplicaState, clock_us: int) -> DoViewChange:
     """Return this replica's DoViewChange, which describes its log above the commit position."""
     remembered = tuple(state.remembered.values())
     if state.log_view < state.table.view:
@@ -136,18 +136,18 @@ def on_do_view_change(
     (V-2).
     """
     rollback_detection.on_report(state, slot, message)
-    if message.log_view > state.heard_log_view:
+    if message.log_view > state.newest_reported_log_view:
         # That view may have begun after the operator abandoned a batch, and may have a different
         # batch at the same op (V-14).
-        state.heard_log_view, state.given_up = message.log_view, None
+        state.newest_reported_log_view, state.given_up = message.log_view, None
     if message.view > state.view:
         enter(state, message.view, now_ns, ready)
     if message.view != state.view or not state.is_primary:
         return
     if state.is_normal:
-        log_install.start_others(state, [slot], ready)
+        log_install.send_start_view(state, [slot], ready)
         return
-    if may_vouch(state) and (state.job is None or not state.job.is_submitted):
+    if is_log_view_saved(state) and (state.job is None or not state.job.is_submitted):
         state.changes[slot] = message  # A member's newest report replaces its earlier one.
         clocks.on_report(state, slot, message.clock_us, now_ns)
         try_choose(state, now_ns, ready)
@@ -159,26 +159,26 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     if state.job is not None and state.job.is_submitted:
         return
-    believed = rollback_detection.believed(state)
+    believed = rollback_detection.trusted_reports(state)
     if len(believed) < state.quorum:
         rollback_detection.remind(state, state.changes.keys() - believed.keys(), ready)
         return
     start, given_up = state.table.start, state.given_up
     choice = choose(state.commit, believed, state.quorum, start, given_up)
-    if isinstance(choice, Undecided):
+    if isinstance(choice, UndecidedBatch):
         state.undecided = choice
-        state.opinions = {s: opinion_of(said, choice.op) for s, said in believed.items()}
-    if isinstance(choice, Chosen) and choice.is_far:
-        view = _next_near(state, believed, choice.commit)
+        state.opinions = {s: reported_state(said, choice.op) for s, said in believed.items()}
+    if isinstance(choice, SelectedLog) and choice.is_far:
+        view = _next_up_to_date_view(state, believed, choice.commit)
         if view is not None:
             enter(state, view, now_ns, ready)
         else:
             log_stage.begin(state, choice.links, choice.commit, None, now_ns)
-    elif isinstance(choice, Chosen):
+    elif isinstance(choice, SelectedLog):
         log_install.begin(state, choice.links, choice.commit, None, now_ns, ready)
 
 
-def _next_near(
+def _next_up_to_date_view(
     state: ReplicaState, believed: Mapping[int, DoViewChange], commit: BatchId
 ) -> int | None:
     """Return a later view whose primary is up to date, if this replica is far behind (V-15).
@@ -193,11 +193,11 @@ def _next_near(
     return state.view + min((slot - state.view) % state.member_count for slot in near)
 
 
-def on_nothing_under_way(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def continue_view_change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Continue a view change that may have been waiting for a write, an install or a save."""
     if state.status is not ReplicaStatus.VIEW_CHANGE:
         return
     if state.job is not None:
-        log_install.go_on(state, now_ns, ready)
+        log_install.continue_install(state, now_ns, ready)
     elif state.reported_view != state.view:
         report(state, now_ns, ready)

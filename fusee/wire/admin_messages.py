@@ -22,7 +22,7 @@ from fusee.base.limits import (
 )
 from fusee.log.superblock import BatchId, Member
 from fusee.wire.body import Body, body_decoder
-from fusee.wire.frame import BadFrame, FrameFault
+from fusee.wire.frame import BadFrame, WireFrameFault
 from fusee.wire.hello import Identity, Number, Slot, Text
 from fusee.wire.member_table import is_table
 
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
 GRACE_MS_MAX = 3_600_000
 """The longest grace period of a handover. It is limited because all runs wait meanwhile."""
 Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]
-Patience = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
+TimeoutMs = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
 
 
-class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+class AdminMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Base class of all operator requests and replies."""
 
 
-class Status(StrEnum):
+class ReplicaCondition(StrEnum):
     """The state of a replica. The values are on the wire: never rename one."""
 
     BLANK = "blank"
@@ -58,22 +58,22 @@ class Status(StrEnum):
 # ---------------------------------------------------------------- requests
 
 
-class AskStanding(Message, frozen=True, tag="standing"):
-    """Request the replica's status. The reply is `Standing`."""
+class GetStatus(AdminMessage, frozen=True, tag="standing"):
+    """Request the replica's status. The reply is `StatusReply`."""
 
 
-class AskHistory(Message, frozen=True, tag="history"):
-    """Request the views that have begun on the replica. The reply is `History`."""
+class GetViewHistory(AdminMessage, frozen=True, tag="history"):
+    """Request the views that have begun on the replica. The reply is `ViewHistoryReply`."""
 
 
-class Reserve(Message, frozen=True, tag="reserve"):
+class Reserve(AdminMessage, frozen=True, tag="reserve"):
     """Reserve an uninitialised replica for a slot of a group."""
 
     group_id: Identity
     slot: Slot
 
 
-class Found(Message, frozen=True, tag="found"):
+class CreateGroup(AdminMessage, frozen=True, tag="found"):
     """Create the group with this first member table, after all its replicas are reserved."""
 
     group_id: Identity
@@ -84,7 +84,7 @@ class Found(Message, frozen=True, tag="found"):
     format_level: Level = INITIAL_LEVEL
 
 
-class Learn(Message, frozen=True, tag="learn"):
+class BecomeLearner(AdminMessage, frozen=True, tag="learn"):
     """Make a reserved replica a learner, which copies the log to become the member `own`."""
 
     group_id: Identity
@@ -96,44 +96,44 @@ class Learn(Message, frozen=True, tag="learn"):
     format_level: Level = INITIAL_LEVEL
 
 
-class Replace(Message, frozen=True, tag="replace"):
+class Replace(AdminMessage, frozen=True, tag="replace"):
     """Ask the primary to give a learner its slot. It replies once the change is committed."""
 
     group_id: Identity
     epoch: Number
     member: Member
-    within_ms: Patience = 60_000
+    within_ms: TimeoutMs = 60_000
     """How long the operator waits.
 
     If the change is not proposed by then, it is cancelled (M-12).
     """
 
 
-class Grow(Message, frozen=True, tag="grow"):
+class Grow(AdminMessage, frozen=True, tag="grow"):
     """Ask the primary to add learners in new slots, all at once. Otherwise like `Replace`."""
 
     group_id: Identity
     epoch: Number
     members: tuple[Member, ...]
-    within_ms: Patience = 60_000
+    within_ms: TimeoutMs = 60_000
 
 
-class RaiseLevel(Message, frozen=True, tag="raise_level"):
+class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
     """Ask the primary to raise the group's format level (K-4). Otherwise like `Replace`."""
 
     group_id: Identity
     epoch: Number
     format_level: Level
-    within_ms: Patience = 60_000
+    within_ms: TimeoutMs = 60_000
 
 
-class Release(Message, frozen=True, tag="release"):
+class Release(AdminMessage, frozen=True, tag="release"):
     """Cancel a reservation, because the group will not be created."""
 
     group_id: Identity
 
 
-class HandOver(Message, frozen=True, tag="hand_over"):
+class HandOver(AdminMessage, frozen=True, tag="hand_over"):
     """Ask the primary of `view` to hand over to slot `to`.
 
     `by` names the operator in the history.
@@ -147,7 +147,7 @@ class HandOver(Message, frozen=True, tag="hand_over"):
     by: Text = ""
 
 
-class LeaveView(Message, frozen=True, tag="leave_view"):
+class LeaveView(AdminMessage, frozen=True, tag="leave_view"):
     """Ask a backup to suspect the primary of `view` now. A quorum of them starts a view change."""
 
     group_id: Identity
@@ -155,7 +155,7 @@ class LeaveView(Message, frozen=True, tag="leave_view"):
     by: Text = ""
 
 
-class GiveUp(Message, frozen=True, tag="give_up"):
+class GiveUp(AdminMessage, frozen=True, tag="give_up"):
     """Let the log end before a batch that blocks the view change.
 
     Sent to all reachable replicas.
@@ -167,26 +167,26 @@ class GiveUp(Message, frozen=True, tag="give_up"):
     by: Text = ""
 
 
-class Drain(Message, frozen=True, tag="drain"):
+class Drain(AdminMessage, frozen=True, tag="drain"):
     """Keep a replica that is about to be stopped from leading, or with False allow it again."""
 
     group_id: Identity
     is_drained: bool = True
 
 
-class RunsRequest(Message, frozen=True, tag="runs"):
+class RunsRequest(AdminMessage, frozen=True, tag="runs"):
     """A request about runs for the replica's engine, encoded as for `owner.sock`."""
 
     body: bytes
 
 
 Question = (
-    AskStanding
+    GetStatus
     | RunsRequest
-    | AskHistory
+    | GetViewHistory
     | Reserve
-    | Found
-    | Learn
+    | CreateGroup
+    | BecomeLearner
     | Replace
     | Grow
     | RaiseLevel
@@ -200,7 +200,7 @@ Question = (
 # ---------------------------------------------------------------- replies
 
 
-class PeerStanding(Message, frozen=True):
+class PeerReport(AdminMessage, frozen=True):
     """A peer, as the replying replica sees it."""
 
     slot: Slot
@@ -221,26 +221,26 @@ class PeerStanding(Message, frozen=True):
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
 
 
-class Opinion(Message, frozen=True):
+class MemberBatchState(AdminMessage, frozen=True):
     """The state of an undecided batch on one member."""
 
     slot: Slot
     says: Text
 
 
-class Undecided(Message, frozen=True):
+class BlockingBatch(AdminMessage, frozen=True):
     """A batch that blocks a view change: it may be committed, and no replica can read it."""
 
     op: Number
     hash: Annotated[bytes, msgspec.Meta(max_length=HASH_SIZE)] = b""
     """The hash of the batch, or empty if it is unknown."""
-    opinions: tuple[Opinion, ...] = ()
+    opinions: tuple[MemberBatchState, ...] = ()
     """One entry for each member that has reported its log for the view."""
     doubt_op: Number = 0
     """The last op that this replica may have acknowledged, though its log ends before it."""
 
 
-class Standing(Message, frozen=True, tag="standing"):
+class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """A snapshot of a replica's status. Times are microseconds since 1970 by its own clock."""
 
     cluster: Text
@@ -248,7 +248,7 @@ class Standing(Message, frozen=True, tag="standing"):
     address: Text
     version: Text
     status: Text
-    """A `Status`, or a value that a later release has added."""
+    """A `ReplicaCondition`, or a value that a later release has added."""
     at_us: Number = 0
     incarnation: Identity = b""
     group_id: Identity = b""
@@ -268,7 +268,7 @@ class Standing(Message, frozen=True, tag="standing"):
     head_op: Number = 0
     durable_op: Number = 0
     commit_op: Number = 0
-    peers: tuple[PeerStanding, ...] = ()
+    peers: tuple[PeerReport, ...] = ()
     stopped: Text = ""
     """Why it has stopped permanently, if it has."""
     has_log: bool = False
@@ -277,11 +277,11 @@ class Standing(Message, frozen=True, tag="standing"):
     """Whether an operator has drained it, so that it avoids leading."""
     coming: tuple[Member, ...] = ()
     """On the primary, the learners that will become members once they have caught up."""
-    learners: tuple[PeerStanding, ...] = ()
+    learners: tuple[PeerReport, ...] = ()
     """The progress of those learners, each under the slot that it will get."""
     named: Annotated[tuple[Text, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
     """On a blank replica, the addresses of the group as configured in the application."""
-    undecided: Undecided | None = None
+    undecided: BlockingBatch | None = None
     """The batch that blocks the view that this replica should lead."""
     clock_ms: int | None = None
     """How far its wall clock is ahead of the group's median. Only the primary knows it."""
@@ -309,7 +309,7 @@ class Standing(Message, frozen=True, tag="standing"):
     """The level of its directory: the one that its group has committed, as far as it knows."""
 
 
-class ViewBegun(Message, frozen=True):
+class ViewBegun(AdminMessage, frozen=True):
     """A view that began on a replica, why, and how long after it left the previous view."""
 
     view: Number
@@ -322,19 +322,19 @@ class ViewBegun(Message, frozen=True):
     by: Text = ""
 
 
-class History(Message, frozen=True, tag="history"):
+class ViewHistoryReply(AdminMessage, frozen=True, tag="history"):
     """The views that the replica remembers, oldest first."""
 
     views: tuple[ViewBegun, ...]
 
 
-class Reserved(Message, frozen=True, tag="reserved"):
+class Reserved(AdminMessage, frozen=True, tag="reserved"):
     """The replica has durably reserved itself for the slot."""
 
     incarnation: Identity
 
 
-class Founded(Message, frozen=True, tag="founded"):
+class GroupCreated(AdminMessage, frozen=True, tag="founded"):
     """The replica has durably recorded its group, and is joining it."""
 
     head: BatchId = BatchId()
@@ -342,17 +342,17 @@ class Founded(Message, frozen=True, tag="founded"):
     shard_count: Number = SHARD_COUNT
 
 
-class Released(Message, frozen=True, tag="released"):
+class Released(AdminMessage, frozen=True, tag="released"):
     """The reservation is cancelled."""
 
 
-class Replaced(Message, frozen=True, tag="replaced"):
+class Replaced(AdminMessage, frozen=True, tag="replaced"):
     """The change is committed: the learners are members, or the format level is raised."""
 
     epoch: Number
 
 
-class CutOff(Message, frozen=True):
+class InterruptedStep(AdminMessage, frozen=True):
     """A step function that did not finish before its primary handed over. It will run again."""
 
     run: str
@@ -360,28 +360,29 @@ class CutOff(Message, frozen=True):
     step: str
 
 
-class Begun(Message, frozen=True, tag="begun"):
-    """The replica has started the operation. Its `Standing` will show the result."""
+class OperationStarted(AdminMessage, frozen=True, tag="begun"):
+    """The replica has started the operation. Its `StatusReply` will show the result."""
 
-    cut_off: tuple[CutOff, ...] = ()
+    cut_off: tuple[InterruptedStep, ...] = ()
     note: Text = ""
     """Additional information for the operator."""
 
 
-class RunsAnswer(Message, frozen=True, tag="runs"):
+class RunsAnswer(AdminMessage, frozen=True, tag="runs"):
     """The engine's encoded answer to a `RunsRequest`."""
 
     body: bytes
 
 
-class No(Message, frozen=True, tag="no"):
-    """The request was refused. `reason` is a `NoReason` or a newer value; `text` is for display."""
+class RequestRefusal(AdminMessage, frozen=True, tag="no"):
+    """The request was refused. `reason` is a `RequestRefusalReason` or a newer value; `text` is for
+    display."""
 
     reason: Text
     text: Text
 
 
-class NoReason(StrEnum):
+class RequestRefusalReason(StrEnum):
     """Why a request was refused. The values are on the wire: never rename one."""
 
     RESERVED = "reserved"
@@ -411,7 +412,17 @@ class NoReason(StrEnum):
     FAILED = "failed"
 
 
-Answer = Standing | History | Reserved | Founded | Released | Replaced | Begun | RunsAnswer | No
+Answer = (
+    StatusReply
+    | ViewHistoryReply
+    | Reserved
+    | GroupCreated
+    | Released
+    | Replaced
+    | OperationStarted
+    | RunsAnswer
+    | RequestRefusal
+)
 
 
 encode: Callable[[Question | Answer], bytes] = msgspec.msgpack.Encoder().encode
@@ -424,6 +435,6 @@ decode_question: Callable[[Body], Question] = body_decoder(Question)
 def decode_answer(body: Body) -> Answer:
     """Decode a reply. Raises `BadFrame` on invalid bytes."""
     answer = _decode_answer(body)
-    if isinstance(answer, Standing) and answer.members and not is_table(answer.members):
-        raise BadFrame(FrameFault.BAD_BODY, "the member table in the reply is invalid")
+    if isinstance(answer, StatusReply) and answer.members and not is_table(answer.members):
+        raise BadFrame(WireFrameFault.BAD_BODY, "the member table in the reply is invalid")
     return answer

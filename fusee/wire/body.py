@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.wire.frame import BadFrame, FrameFault
+from fusee.wire.frame import BadFrame, WireFrameFault
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,6 +24,6 @@ def body_decoder(kind: Any) -> Callable[[Body], Any]:
         try:
             return decode(body)
         except _FOREIGN as error:
-            raise BadFrame(FrameFault.BAD_BODY, str(error)) from None
+            raise BadFrame(WireFrameFault.BAD_BODY, str(error)) from None
 
     return checked

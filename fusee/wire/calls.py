@@ -30,11 +30,11 @@ Number = Annotated[int, Meta(ge=1, le=2**53)]
 DurationUs = Annotated[int, Meta(ge=0, le=LATEST_US)]
 
 
-class Words(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class CallStruct(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Base class of the structs in forwarded calls and their replies."""
 
 
-class StepAttempt(Words, frozen=True):
+class StepAttempt(CallStruct, frozen=True):
     """Names one attempt of a step: its key, its number, and a digest of its name and input."""
 
     workflow_id: Id
@@ -44,7 +44,7 @@ class StepAttempt(Words, frozen=True):
     input_digest: Annotated[bytes, Meta(min_length=HASH_SIZE, max_length=HASH_SIZE)]
 
 
-class NextAttempt(Words, frozen=True):
+class NextAttempt(CallStruct, frozen=True):
     """The retry policy's decision to try again."""
 
     delay_us: DurationUs
@@ -52,7 +52,7 @@ class NextAttempt(Words, frozen=True):
     """The time from the start of the first attempt to this failure, for `Retry(within=)`."""
 
 
-class StepOutcome(Words, frozen=True):
+class StepOutcome(CallStruct, frozen=True):
     """What the function of an attempt returned or raised."""
 
     step: StepAttempt
@@ -65,7 +65,7 @@ class StepOutcome(Words, frozen=True):
 # ---------------------------------------------------------------- replies
 
 
-class Began(Words, frozen=True, tag="began"):
+class StartReply(CallStruct, frozen=True, tag="began"):
     """The reply to a start: the run with this ordinal is durable."""
 
     ordinal: Ordinal
@@ -73,7 +73,7 @@ class Began(Words, frozen=True, tag="began"):
     input_differs: bool
 
 
-class Taken(Words, frozen=True, tag="taken"):
+class SignalReply(CallStruct, frozen=True, tag="taken"):
     """The signal is durable.
 
     `input_differs` is set if its ID was used before with another value.
@@ -82,7 +82,7 @@ class Taken(Words, frozen=True, tag="taken"):
     input_differs: bool
 
 
-class Value(Words, frozen=True, tag="value"):
+class ValueReply(CallStruct, frozen=True, tag="value"):
     """An encoded result: a query's answer, a run's final record or description, or what was
     deleted.
     """
@@ -90,7 +90,7 @@ class Value(Words, frozen=True, tag="value"):
     payload: bytes
 
 
-class Refused(Words, frozen=True, tag="refused"):
+class ErrorReply(CallStruct, frozen=True, tag="refused"):
     """An error, encoded as a failure record.
 
     `ordinal` is the run that it concerns, or 0 for none.
@@ -100,13 +100,13 @@ class Refused(Words, frozen=True, tag="refused"):
     ordinal: int = 0
 
 
-class Elsewhere(Words, frozen=True, tag="elsewhere"):
+class NotPrimaryReply(CallStruct, frozen=True, tag="elsewhere"):
     """This replica is not the primary. `may_have_begun` is set if it was when the call arrived."""
 
     may_have_begun: bool
 
 
-Answered = Began | Taken | Value | Refused | Elsewhere
+CallReply = StartReply | SignalReply | ValueReply | ErrorReply | NotPrimaryReply
 
 
 class CallTransport(Protocol):

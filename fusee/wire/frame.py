@@ -35,7 +35,7 @@ _FIELDS = struct.Struct("<2sBBII")
 HEADER_SIZE = _FIELDS.size + 4
 
 
-class FrameKind(IntEnum):
+class WireFrameKind(IntEnum):
     """The type of a frame. Numbers are never reused."""
 
     REQUEST = 1
@@ -51,7 +51,7 @@ class FrameKind(IntEnum):
     """A forwarded call or its reply, preceded by a checksum."""
 
 
-class FrameFault(StrEnum):
+class WireFrameFault(StrEnum):
     """Why bytes were refused."""
 
     NOT_A_FRAME = "not a frame"
@@ -69,19 +69,19 @@ class FrameFault(StrEnum):
 class BadFrame(Exception):
     """The stream holds an invalid or unexpected frame, and cannot be used any further."""
 
-    def __init__(self, fault: FrameFault, text: str = "") -> None:
+    def __init__(self, fault: WireFrameFault, text: str = "") -> None:
         super().__init__(f"{fault}: {text}" if text else str(fault))
         self.fault = fault
 
 
-class Frame(msgspec.Struct, frozen=True, gc=False):
+class WireFrame(msgspec.Struct, frozen=True, gc=False):
     """One frame as received."""
 
-    kind: FrameKind
+    kind: WireFrameKind
     body: bytes
 
 
-def encode_frame(kind: FrameKind, *parts: bytes | memoryview) -> bytes:
+def encode_frame(kind: WireFrameKind, *parts: bytes | memoryview) -> bytes:
     """Return one frame whose body is the concatenation of `parts`."""
     size_bytes = sum(map(len, parts))
     assert size_bytes <= WIRE_FRAME_BYTES_MAX, f"a frame of {size_bytes} bytes is too large"
@@ -99,9 +99,9 @@ def encode_parts(body: bytes, part_bytes_max: int = WIRE_PART_BYTES_MAX) -> Iter
     """Yield the frames of one reply of any length."""
     view = memoryview(body)
     while len(view) > part_bytes_max:
-        yield encode_frame(FrameKind.PART, view[:part_bytes_max])
+        yield encode_frame(WireFrameKind.PART, view[:part_bytes_max])
         view = view[part_bytes_max:]
-    yield encode_frame(FrameKind.LAST, view)
+    yield encode_frame(WireFrameKind.LAST, view)
 
 
 class FrameDecoder:
@@ -123,7 +123,7 @@ class FrameDecoder:
         if self._bad is None:
             self.buffer += data
 
-    def take(self) -> Frame | None:
+    def take(self) -> WireFrame | None:
         """Return the next complete frame, or None if more bytes are needed.
 
         Raises `BadFrame` on invalid input, and on every later call: the next frame boundary is
@@ -142,41 +142,41 @@ class FrameDecoder:
         is_intact = buffer.startswith(_header(number, body_bytes, body_crc))
         if kind is None or body_bytes > self.body_bytes_max or not is_intact:
             self._check_header()
-            raise self._give_up(FrameFault.DAMAGED)
+            raise self._give_up(WireFrameFault.DAMAGED)
         end = HEADER_SIZE + body_bytes
         if len(buffer) < end:
             return None
         with memoryview(buffer) as view:
             body = bytes(view[HEADER_SIZE:end])
         if kind not in _KEYED and body_crc != crc32(body):
-            raise self._give_up(FrameFault.DAMAGED)
+            raise self._give_up(WireFrameFault.DAMAGED)
         del buffer[:end]
-        return Frame(kind, body)
+        return WireFrame(kind, body)
 
     def finish(self) -> None:
         """Signal the end of the stream. Raises `BadFrame` if it ended inside a frame."""
         if self._bad is not None:
             raise self._bad
         if self.buffer:
-            raise self._give_up(FrameFault.CUT_OFF)
+            raise self._give_up(WireFrameFault.CUT_OFF)
 
     def _check_header(self) -> None:
         """Raise `BadFrame` if a field is wrong in the part of the header that has arrived."""
         buffer = self.buffer
         if not MAGIC.startswith(bytes(buffer[:2])):
-            raise self._give_up(FrameFault.NOT_A_FRAME)
+            raise self._give_up(WireFrameFault.NOT_A_FRAME)
         if len(buffer) > 2 and buffer[2] != VERSION:
-            raise self._give_up(FrameFault.OTHER_VERSION)
+            raise self._give_up(WireFrameFault.OTHER_VERSION)
         if len(buffer) > 3 and buffer[3] not in _KINDS:
-            raise self._give_up(FrameFault.UNKNOWN_KIND)
+            raise self._give_up(WireFrameFault.UNKNOWN_KIND)
         if len(buffer) >= _START.size and _START.unpack_from(buffer)[3] > self.body_bytes_max:
-            raise self._give_up(FrameFault.TOO_LARGE)
+            raise self._give_up(WireFrameFault.TOO_LARGE)
 
-    def _give_up(self, fault: FrameFault) -> BadFrame:
+    def _give_up(self, fault: WireFrameFault) -> BadFrame:
         self._bad = BadFrame(fault)
         self.buffer.clear()
         return self._bad
 
 
-_KINDS = {int(kind): kind for kind in FrameKind}
-_KEYED = frozenset((FrameKind.MESSAGE, FrameKind.CALL))
+_KINDS = {int(kind): kind for kind in WireFrameKind}
+_KEYED = frozenset((WireFrameKind.MESSAGE, WireFrameKind.CALL))

@@ -50,7 +50,7 @@ class Purpose(StrEnum):
     """Application calls that a replica forwards to the primary."""
 
 
-class Refusal(StrEnum):
+class RefusalReason(StrEnum):
     """Why a handshake was refused, by the listener or by the caller."""
 
     OTHER_FORMAT = "other_format"
@@ -108,10 +108,10 @@ class AdminWelcome(msgspec.Struct, frozen=True, array_like=True, tag="admin_welc
     version: Text
 
 
-class Refused(msgspec.Struct, frozen=True, array_like=True, tag="refused"):
+class HandshakeRefusal(msgspec.Struct, frozen=True, array_like=True, tag="refused"):
     """A refusal of the handshake. `text` tells the operator what to do."""
 
-    reason: Refusal
+    reason: RefusalReason
     text: Text
 
 
@@ -126,7 +126,7 @@ class Peer(msgspec.Struct, frozen=True):
     readable_level: int = NEWEST_LEVEL
 
 
-class Self(msgspec.Struct, frozen=True):
+class LocalIdentity(msgspec.Struct, frozen=True):
     """This replica's identity and member table. `members` is empty until it joins a group."""
 
     cluster: str
@@ -146,9 +146,9 @@ class Self(msgspec.Struct, frozen=True):
     """The level that the group has committed. A replica that cannot read it is refused."""
 
 
-def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
+def local_identity(superblock: Superblock, cluster: str, version: str) -> LocalIdentity:
     """Return the handshake identity of a member or a learner, from its superblock."""
-    return Self(
+    return LocalIdentity(
         cluster,
         superblock.slot,
         superblock.incarnation,
@@ -163,7 +163,7 @@ def self_of(superblock: Superblock, cluster: str, version: str) -> Self:
     )
 
 
-def number_of(me: Self, slot: int, incarnation: bytes, purpose: Purpose) -> int:
+def number_of(me: LocalIdentity, slot: int, incarnation: bytes, purpose: Purpose) -> int:
     """Return the number under which this replica knows a peer.
 
     For a member, that is its slot. A peer that is only in a later member table gets a number
@@ -180,7 +180,7 @@ def certificate_name(cluster: str, replica: str) -> str:
     return f"{replica}.{cluster}.fusee.internal"
 
 
-def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
+def hello_of(me: LocalIdentity, wants: int, purpose: Purpose) -> Hello:
     """Return the Hello for calling the peer with the number `wants`."""
     wanted = _member(me, wants)
     return Hello(
@@ -197,7 +197,9 @@ def hello_of(me: Self, wants: int, purpose: Purpose) -> Hello:
     )
 
 
-def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | Refused:
+def answer(
+    me: LocalIdentity, hello: Hello, names: AbstractSet[str] | None
+) -> Welcome | HandshakeRefusal:
     """Return the listener's reply to a Hello: admit the caller, or refuse it with a reason.
 
     `names` are the subjectAltNames of its certificate; None on a connection without TLS.
@@ -206,10 +208,12 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
     if refused is not None:
         return refused
     if hello.incarnation == me.incarnation:
-        return Refused(Refusal.OTHER_REPLICA, "a replica's address leads to the replica itself")
+        return HandshakeRefusal(
+            RefusalReason.OTHER_REPLICA, "a replica's address leads to the replica itself"
+        )
     if hello.wants != me.slot:
-        return Refused(
-            Refusal.OTHER_REPLICA,
+        return HandshakeRefusal(
+            RefusalReason.OTHER_REPLICA,
             f"the caller wants {_label(me, hello.wants)}, but reached {_label(me, me.slot)}: check"
             " the addresses in the member table",
         )
@@ -220,8 +224,8 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
         return refused
     if hello.wants_incarnation not in (None, me.incarnation) and me.epoch <= hello.epoch:
         # The caller would disconnect, but only after this connection had replaced a working one.
-        return Refused(
-            Refusal.OTHER_INCARNATION,
+        return HandshakeRefusal(
+            RefusalReason.OTHER_INCARNATION,
             f"{_label(me, me.slot)} has a different directory than the caller expects. This is"
             " normal while `fusee cluster replace` is running; otherwise run that command",
         )
@@ -231,8 +235,8 @@ def answer(me: Self, hello: Hello, names: AbstractSet[str] | None) -> Welcome | 
 
 
 def answer_admin(
-    me: Self, hello: AdminHello, names: AbstractSet[str] | None
-) -> AdminWelcome | Refused:
+    me: LocalIdentity, hello: AdminHello, names: AbstractSet[str] | None
+) -> AdminWelcome | HandshakeRefusal:
     """Admit an operator, or refuse with a reason. Any certificate of the cluster is accepted."""
     if hello.format != ADMIN_FORMAT:
         return _refused_format(me, "this command", hello.format, ADMIN_FORMAT)
@@ -241,26 +245,28 @@ def answer_admin(
 
 
 def check_welcome(
-    me: Self,
+    me: LocalIdentity,
     wanted: int,
     welcome: Welcome,
     names: AbstractSet[str] | None,
     purpose: Purpose = Purpose.PROTOCOL,
-) -> Refused | None:
+) -> HandshakeRefusal | None:
     """On the caller, verify that the listener is the wanted member. Return a refusal if not."""
     if welcome.format != PEER_FORMAT or welcome.group_id != me.group_id:
-        return Refused(
-            Refusal.UNKNOWN_CLUSTER, "the address belongs to a replica of another cluster"
+        return HandshakeRefusal(
+            RefusalReason.UNKNOWN_CLUSTER, "the address belongs to a replica of another cluster"
         )
     if welcome.slot != wanted % GUESTS_FROM:
-        return Refused(
-            Refusal.OTHER_REPLICA,
+        return HandshakeRefusal(
+            RefusalReason.OTHER_REPLICA,
             f"the address of {_label(me, wanted)} leads to {_label(me, welcome.slot)}",
         )
     return _refused_member(me, wanted, welcome, purpose, names)
 
 
-def check_certificate(me: Self, number: int, names: AbstractSet[str] | None) -> Refused | None:
+def check_certificate(
+    me: LocalIdentity, number: int, names: AbstractSet[str] | None
+) -> HandshakeRefusal | None:
     """Return a refusal if the certificate is not valid for the peer with this number."""
     if names is None:
         return None
@@ -268,18 +274,18 @@ def check_certificate(me: Self, number: int, names: AbstractSet[str] | None) -> 
     return _refused_certificate(me.cluster, member.name if member is not None else "", names)
 
 
-def _refused_group(me: Self, hello: Hello) -> Refused | None:
+def _refused_group(me: LocalIdentity, hello: Hello) -> HandshakeRefusal | None:
     if hello.format != PEER_FORMAT:
         return _refused_format(me, hello.version, hello.format, PEER_FORMAT)
     if not me.members:
-        return Refused(
-            Refusal.NOT_INITIALISED,
+        return HandshakeRefusal(
+            RefusalReason.NOT_INITIALISED,
             "this replica belongs to no group yet. If it has lost its disk, run `fusee cluster"
             " replace`. Only if `fusee cluster init` or `grow` was cut off, run that again",
         )
     if hello.group_id != me.group_id:
-        return Refused(
-            Refusal.UNKNOWN_CLUSTER,
+        return HandshakeRefusal(
+            RefusalReason.UNKNOWN_CLUSTER,
             f"this replica is in group {me.group_id.hex()}, but the caller is in group"
             f" {hello.group_id.hex()}: an address is wrong, or a directory belongs to another"
             " cluster",
@@ -287,17 +293,21 @@ def _refused_group(me: Self, hello: Hello) -> Refused | None:
     return None
 
 
-def _refused_format(me: Self, who: str, theirs: int, ours: int) -> Refused:
-    return Refused(
-        Refusal.OTHER_FORMAT,
+def _refused_format(me: LocalIdentity, who: str, theirs: int, ours: int) -> HandshakeRefusal:
+    return HandshakeRefusal(
+        RefusalReason.OTHER_FORMAT,
         f"release {me.version} speaks format {ours} and {who} speaks {theirs}: use a release"
         " that speaks both",
     )
 
 
 def _refused_member(
-    me: Self, slot: int, said: Hello | Welcome, purpose: Purpose, names: AbstractSet[str] | None
-) -> Refused | None:
+    me: LocalIdentity,
+    slot: int,
+    said: Hello | Welcome,
+    purpose: Purpose,
+    names: AbstractSet[str] | None,
+) -> HandshakeRefusal | None:
     """Return a refusal unless the peer is the local table's member in `slot` (L-1, L-2)."""
     # A peer with a later epoch may be any replica of this cluster (M-5). It is admitted so that
     # this replica can learn the new table, and until then its messages do not count. But any peer
@@ -306,14 +316,14 @@ def _refused_member(
     is_later, incarnation = said.epoch > me.epoch, said.incarnation
     member = _member(me, slot)
     if member is None and not is_later:
-        return Refused(
-            Refusal.NOT_A_MEMBER,
+        return HandshakeRefusal(
+            RefusalReason.NOT_A_MEMBER,
             f"slot {slot} is not in the member table of epoch {me.epoch}: that replica was removed,"
             " or belongs to another group",
         )
     if member is not None and not is_later and member.incarnation != incarnation:
-        return Refused(
-            Refusal.OTHER_INCARNATION,
+        return HandshakeRefusal(
+            RefusalReason.OTHER_INCARNATION,
             f"{_label(me, slot)} has a different directory in epoch {me.epoch}. A replica that"
             " lost its directory cannot rejoin under its old identity: run"
             " `fusee cluster replace`, unless it is already running",
@@ -322,38 +332,40 @@ def _refused_member(
     return check_certificate(me, number, names) or _refused_level(me, slot, said)
 
 
-def _refused_level(me: Self, slot: int, said: Hello | Welcome) -> Refused | None:
+def _refused_level(me: LocalIdentity, slot: int, said: Hello | Welcome) -> HandshakeRefusal | None:
     """Refuse a replica that cannot read the group's format level (K-4).
 
     It uses a reason that the first release knows, so that such a replica can log the text.
     """
     if said.readable_level >= me.format_level:
         return None
-    return Refused(
-        Refusal.OTHER_FORMAT,
+    return HandshakeRefusal(
+        RefusalReason.OTHER_FORMAT,
         f"the group has committed format level {me.format_level}, and {_label(me, slot)} runs a"
         f" release that reads only level {said.readable_level}. Upgrade Fusee on that replica: a"
         " level cannot be lowered",
     )
 
 
-def _refused_certificate(cluster: str, replica: str, names: AbstractSet[str]) -> Refused | None:
+def _refused_certificate(
+    cluster: str, replica: str, names: AbstractSet[str]
+) -> HandshakeRefusal | None:
     """Return a refusal unless the certificate names `replica`, or any replica if that is empty."""
     wanted = certificate_name(cluster, replica)
     if any(name == wanted if replica else name.endswith(wanted) for name in names):
         return None
     found = ", ".join(sorted(names)[:4]) or "no name at all"
-    return Refused(
-        Refusal.INDEX_MISMATCH,
+    return HandshakeRefusal(
+        RefusalReason.INDEX_MISMATCH,
         f"the certificate is for {found[:200]}, but {wanted if replica else '*' + wanted} is"
         " expected as its subjectAltName",
     )
 
 
-def _member(me: Self, slot: int) -> Member | None:
+def _member(me: LocalIdentity, slot: int) -> Member | None:
     return next((row for row in (*me.members, *me.guests) if row.slot == slot), None)
 
 
-def _label(me: Self, slot: int) -> str:
+def _label(me: LocalIdentity, slot: int) -> str:
     member = _member(me, slot)
     return f"replica {member.name} (slot {slot})" if member is not None else f"slot {slot}"

@@ -8,7 +8,7 @@ Operator commands use the same listener. Once an operator is admitted, the sessi
 and stops reading, and `fusee.io.net.admin_connection` takes over.
 
 On a connection for calls, the session returns frame bodies unverified. The application's thread
-verifies them with `opened`, so that large payloads do not delay the node thread.
+verifies them with `verify_body`, so that large payloads do not delay the node thread.
 
 A frame that is invalid, too large, unexpected or corrupt ends the session with a named fault. The
 driver sends `take_output()` and closes the connection once `is_over` is set. The caller reconnects
@@ -27,16 +27,16 @@ from fusee.base.limits import HELLO_BYTES_MAX, WIRE_FRAME_BYTES_MAX
 from fusee.vr.messages import AnyMessage, BadMessage
 from fusee.vr.messages import decode as decode_message
 from fusee.wire.body import Body, body_decoder
-from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_frame
+from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
 from fusee.wire.hello import (
     AdminHello,
     AdminWelcome,
+    HandshakeRefusal,
     Hello,
+    LocalIdentity,
     Peer,
     Purpose,
-    Refusal,
-    Refused,
-    Self,
+    RefusalReason,
     Welcome,
     answer,
     answer_admin,
@@ -51,24 +51,26 @@ if TYPE_CHECKING:
     from collections.abc import Set as AbstractSet
 
 CHECKSUM_SIZE = 8
-Heard = AnyMessage | bytes
+ReceivedMessage = AnyMessage | bytes
 """A decoded protocol message, or the unverified body of a call frame."""
 
 
-class Ended(msgspec.Struct, frozen=True):
+class SessionEnd(msgspec.Struct, frozen=True):
     """Why a session ended. `reason` is a label for metrics, and `text` is for display."""
 
-    reason: FrameFault | Refusal
+    reason: WireFrameFault | RefusalReason
     text: str
-    is_refusal_of_theirs: bool = False
+    is_refused_by_peer: bool = False
     """Whether the peer refused the connection, rather than this replica."""
 
 
-_KIND_FOR = {Purpose.PROTOCOL: FrameKind.MESSAGE, Purpose.CALLS: FrameKind.CALL}
+_KIND_FOR = {Purpose.PROTOCOL: WireFrameKind.MESSAGE, Purpose.CALLS: WireFrameKind.CALL}
 _new_checksum = partial(blake2b, digest_size=CHECKSUM_SIZE)
 _encode = msgspec.msgpack.Encoder().encode
 _decode_hello: Callable[[Body], Hello | AdminHello] = body_decoder(Hello | AdminHello)
-_decode_answer: Callable[[Body], Welcome | Refused] = body_decoder(Welcome | Refused)
+_decode_answer: Callable[[Body], Welcome | HandshakeRefusal] = body_decoder(
+    Welcome | HandshakeRefusal
+)
 
 
 class Session:
@@ -76,7 +78,7 @@ class Session:
 
     def __init__(
         self,
-        me: Self,
+        me: LocalIdentity,
         names: AbstractSet[str] | None,
         *,
         wants: int | None = None,
@@ -88,7 +90,7 @@ class Session:
         """
         self.peer: Peer | None = None
         self.visitor: AdminHello | None = None
-        self.ended: Ended | None = None
+        self.ended: SessionEnd | None = None
         self.me = me
         """The identity that the peer is checked against. The driver updates it in a new epoch."""
         self._names = names
@@ -113,11 +115,11 @@ class Session:
         output, self._output = b"".join(self._output), []
         return output
 
-    def receive(self, data: bytes) -> list[Heard]:
+    def receive(self, data: bytes) -> list[ReceivedMessage]:
         """Process received bytes, and return the messages that are now complete, in order."""
         if self.ended is not None:
             return []
-        heard: list[Heard] = []
+        heard: list[ReceivedMessage] = []
         self._decoder.feed(data)
         try:
             while (
@@ -127,11 +129,11 @@ class Session:
                 and (frame := self._decoder.take()) is not None
             ):
                 if self.peer is None:
-                    self._greet(frame.kind, frame.body)
+                    self._on_handshake_frame(frame.kind, frame.body)
                 else:
                     heard.append(self._message(frame.kind, frame.body))
         except BadFrame as bad:
-            self.ended = Ended(bad.fault, str(bad))
+            self.ended = SessionEnd(bad.fault, str(bad))
         return heard
 
     def take_decoder(self) -> FrameDecoder:
@@ -146,13 +148,13 @@ class Session:
         try:
             self._decoder.finish()
         except BadFrame as bad:
-            self.ended = Ended(bad.fault, str(bad))
+            self.ended = SessionEnd(bad.fault, str(bad))
 
     # ------------------------------------------------------------ the handshake
 
-    def _greet(self, kind: FrameKind, body: bytes) -> None:
-        if kind is not FrameKind.HELLO:
-            raise BadFrame(FrameFault.UNEXPECTED_KIND, kind.name)
+    def _on_handshake_frame(self, kind: WireFrameKind, body: bytes) -> None:
+        if kind is not WireFrameKind.HELLO:
+            raise BadFrame(WireFrameFault.UNEXPECTED_KIND, kind.name)
         if self._wants is None:
             self._answer(_decode_hello(body))
         else:
@@ -164,69 +166,71 @@ class Session:
             return
         said = answer(self.me, hello, self._names)
         self._say(said)
-        if isinstance(said, Refused):
-            self.ended = Ended(said.reason, said.text)
+        if isinstance(said, HandshakeRefusal):
+            self.ended = SessionEnd(said.reason, said.text)
         else:
             number = number_of(self.me, hello.slot, hello.incarnation, hello.purpose)
-            self._agree(
+            self._admit_peer(
                 Peer(number, hello.incarnation, hello.epoch, hello.purpose, hello.readable_level)
             )
 
     def _answer_admin(self, hello: AdminHello) -> None:
         said = answer_admin(self.me, hello, self._names)
         self._say(said)
-        if isinstance(said, Refused):
-            self.ended = Ended(said.reason, said.text)
+        if isinstance(said, HandshakeRefusal):
+            self.ended = SessionEnd(said.reason, said.text)
         else:
             self.visitor = hello
 
-    def _hear_answer(self, wants: int, said: Welcome | Refused) -> None:
-        if isinstance(said, Refused):
-            self.ended = Ended(said.reason, said.text, is_refusal_of_theirs=True)
+    def _hear_answer(self, wants: int, said: Welcome | HandshakeRefusal) -> None:
+        if isinstance(said, HandshakeRefusal):
+            self.ended = SessionEnd(said.reason, said.text, is_refused_by_peer=True)
             return
         refused = check_welcome(self.me, wants, said, self._names, self._purpose)
         if refused is not None:
-            self.ended = Ended(refused.reason, refused.text)
+            self.ended = SessionEnd(refused.reason, refused.text)
         else:
             number = number_of(self.me, said.slot, said.incarnation, self._purpose)
-            self._agree(
+            self._admit_peer(
                 Peer(number, said.incarnation, said.epoch, self._purpose, said.readable_level)
             )
 
-    def _agree(self, peer: Peer) -> None:
+    def _admit_peer(self, peer: Peer) -> None:
         self.peer = peer
         self._decoder.body_bytes_max = WIRE_FRAME_BYTES_MAX
 
-    def _say(self, words: Hello | Welcome | AdminWelcome | Refused) -> None:
-        self._output.append(encode_frame(FrameKind.HELLO, _encode(words)))
+    def _say(self, words: Hello | Welcome | AdminWelcome | HandshakeRefusal) -> None:
+        self._output.append(encode_frame(WireFrameKind.HELLO, _encode(words)))
 
     # ------------------------------------------------------------ messages
 
-    def _message(self, kind: FrameKind, body: bytes) -> Heard:
+    def _message(self, kind: WireFrameKind, body: bytes) -> ReceivedMessage:
         assert self.peer is not None
         if kind is not _KIND_FOR[self.peer.purpose]:
-            raise BadFrame(FrameFault.UNEXPECTED_KIND, kind.name)
-        if kind is FrameKind.CALL:
+            raise BadFrame(WireFrameFault.UNEXPECTED_KIND, kind.name)
+        if kind is WireFrameKind.CALL:
             return body
         try:
-            return decode_message(opened(self.me.group_id, body))
+            return decode_message(verify_body(self.me.group_id, body))
         except BadMessage as error:
-            raise BadFrame(FrameFault.BAD_BODY, str(error)) from None
+            raise BadFrame(WireFrameFault.BAD_BODY, str(error)) from None
 
 
 def message_frame(group_id: bytes, message: bytes) -> bytes:
     """Return the frame that carries an encoded message within a group."""
-    return encode_frame(FrameKind.MESSAGE, _new_checksum(message, key=group_id).digest(), message)
+    return encode_frame(
+        WireFrameKind.MESSAGE, _new_checksum(message, key=group_id).digest(), message
+    )
 
 
 def call_frame(group_id: bytes, said: bytes) -> bytes:
     """Return the frame that carries a forwarded call or its reply."""
-    return encode_frame(FrameKind.CALL, _new_checksum(said, key=group_id).digest(), said)
+    return encode_frame(WireFrameKind.CALL, _new_checksum(said, key=group_id).digest(), said)
 
 
-def opened(group_id: bytes, body: bytes) -> memoryview:
+def verify_body(group_id: bytes, body: bytes) -> memoryview:
     """Verify a frame body's keyed checksum and return the rest. Raises `BadFrame` on a mismatch."""
     data = memoryview(body)[CHECKSUM_SIZE:]
     if body[:CHECKSUM_SIZE] != _new_checksum(data, key=group_id).digest():
-        raise BadFrame(FrameFault.DAMAGED)
+        raise BadFrame(WireFrameFault.DAMAGED)
     return data

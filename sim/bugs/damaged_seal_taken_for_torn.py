@@ -4,10 +4,10 @@ DESCRIPTION = (
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = """\
         reason = "a damaged seal, and nothing proves that no batch followed it"
-        return Finding(5, reason, envelope=envelope)
+        return DamageFinding(5, reason, envelope=envelope)
 """
 INSTEAD = """\
-        return Finding(2, "a damaged seal, which carries no batch")
+        return DamageFinding(2, "a damaged seal, which carries no batch")
 """
 LEVEL = "byte"
 SCENARIO = "batches_behind_damaged_seals_are_missed"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A log whose end was in doubt goes on in the next segment, and what lay there stays."
 MODULE = "fusee.io.wal.standalone"
-FRAGMENT = "            if writer.leaves_doubt:"
-INSTEAD = "            if writer.leaves_doubt and False:"
+FRAGMENT = "            if writer.would_skip_uncertain_frame:"
+INSTEAD = "            if writer.would_skip_uncertain_frame and False:"
 LEVEL = "byte"
 SCENARIO = "doubts_are_not_left_behind"

@@ -1,7 +1,7 @@
 DESCRIPTION = "The new members of a group that has a log begin as if there had never been one."
 MODULE = "fusee.io.wal.bootstrap"
 FRAGMENT = """\
-        unknown=Unknown(1, 0, founded.head.op) if founded.head.op else None,
+        unknown=UncertainOps(1, 0, founded.head.op) if founded.head.op else None,
 """
 INSTEAD = """\
         unknown=None,

@@ -1,6 +1,6 @@
 DESCRIPTION = "A replica goes on with a run store that is damaged, or with none (C-17)."
 MODULE = "fusee.vr.checkpoint.dispatch"
-FRAGMENT = "            state.checkpoints.ruined_op = outcome.store_op\n"
+FRAGMENT = "            state.checkpoints.damaged_store_op = outcome.store_op\n"
 INSTEAD = "            pass\n"
 LEVEL = "cluster"
 SCENARIO = "ruined_stores_are_replaced"

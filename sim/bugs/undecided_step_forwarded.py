@@ -4,7 +4,7 @@ FRAGMENT = """\
             found[run].append(result)
 """
 INSTEAD = """\
-            before = Run(run.workflow_id, run.ordinal, run.shard, None)  # Nothing is taken back.
+            before = RunState(run.workflow_id, run.ordinal, run.shard, None)  # Nothing is taken back.
             from fusee.record.group import encode_records
             before.groups = [
                 encode_records([r for r in decode_records(group) if isinstance(r, Scheduled)])

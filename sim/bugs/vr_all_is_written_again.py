@@ -1,7 +1,7 @@
 DESCRIPTION = "Each view change writes all that is undecided again, though it is there (I-5)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
-        if entry is None or entry.hash != link.hash or entry.place is not Place.DURABLE:
+        if entry is None or entry.hash != link.hash or entry.place is not BodyState.DURABLE:
 """
 INSTEAD = """\
         if True:

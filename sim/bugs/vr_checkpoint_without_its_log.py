@@ -3,11 +3,11 @@ MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = """\
         known.keeping = ready.keep = Keep(checkpoint, known.floor_op, is_fetched=True)
     elif state.head_op < checkpoint.op:
-        _jump(state, checkpoint, now_ns)
+        _restart_log_at(state, checkpoint, now_ns)
 """
 INSTEAD = """\
         if not state.is_primary:
-            _jump(state, checkpoint, now_ns)
+            _restart_log_at(state, checkpoint, now_ns)
 """
 LEVEL = "protocol"
 SCENARIO = "a_checkpoint_leaves_what_follows"

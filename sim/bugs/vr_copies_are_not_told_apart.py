@@ -1,6 +1,6 @@
 DESCRIPTION = "A directory may speak that is a copy of another one which speaks, too (L-5)."
 MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "said.boot > state.boot or not _had_life(state, said)"
+FRAGMENT = "said.boot > state.boot or not _is_own_start(state, said)"
 INSTEAD = "False"
 LEVEL = "protocol"
 SCENARIO = "two_copies_do_not_speak"

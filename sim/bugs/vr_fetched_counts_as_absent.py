@@ -6,7 +6,7 @@ FRAGMENT = """\
 INSTEAD = """\
     if state.job is not None and not state.job.is_under_way:
         state.tail.replace_after(state.job.base.op, [])
-        state.take_head()
+        state.sync_head_from_tail()
 """
 LEVEL = "protocol"
 SCENARIO = "damage_ends_with_the_body"

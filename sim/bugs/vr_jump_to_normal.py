@@ -2,7 +2,7 @@ DESCRIPTION = "A backup becomes normal in a later view on hearing its primary (V
 MODULE = "fusee.vr.replica"
 FRAGMENT = """\
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
-            log_install.ask_view(state, slot, message.view, ready)
+            log_install.request_view(state, slot, message.view, ready)
 """
 INSTEAD = """\
         if isinstance(message, Prepare | Commit):

@@ -1,6 +1,6 @@
 DESCRIPTION = "A member that is far behind has all others wait until it can lead (V-15)."
 MODULE = "fusee.vr.view_change"
-FRAGMENT = "        view = _next_near(state, believed, choice.commit)"
+FRAGMENT = "        view = _next_up_to_date_view(state, believed, choice.commit)"
 INSTEAD = "        view = None"
 LEVEL = "protocol"
 SCENARIO = "who_is_late_leads_nobody"

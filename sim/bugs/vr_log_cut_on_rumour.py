@@ -3,7 +3,7 @@ MODULE = "fusee.vr.view_change"
 FRAGMENT = "    state.leaving.clear()\n"
 INSTEAD = """\
     state.tail.replace_after(state.commit_op, [])
-    state.take_head()
+    state.sync_head_from_tail()
     state.durable[state.slot] = min(state.durable_op, state.commit_op)
     state.leaving.clear()
 """

@@ -1,7 +1,7 @@
 DESCRIPTION = "A member waits for batches that it has itself, since one before them was damaged."
 MODULE = "fusee.vr.log_stage"
 FRAGMENT = """\
-        staged = state.staged = Staged(own, own)
+        staged = state.staged = StagedRange(own, own)
         job.base = own
 """
 INSTEAD = """\

@@ -2,7 +2,7 @@ DESCRIPTION = "A backup that hears of batches it misses waits for the next one t
 MODULE = "fusee.vr.backup"
 FRAGMENT = """\
     if message.head_op > state.head_op:
-        ask(state, now_ns, ready)
+        request_missing(state, now_ns, ready)
 """
 INSTEAD = ""
 LEVEL = "protocol"

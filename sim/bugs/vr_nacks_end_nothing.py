@@ -1,7 +1,7 @@
 DESCRIPTION = "A damaged batch that nobody else ever had keeps the log open for ever (8.3 step 8)."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
-            if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
+            if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):
                 break
 """
 INSTEAD = ""

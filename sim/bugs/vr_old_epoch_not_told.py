@@ -1,6 +1,6 @@
 DESCRIPTION = "Who speaks of an old epoch gets no answer (M-5)."
 MODULE = "fusee.vr.reconfig.epochs"
-FRAGMENT = "        if table.start.op and may_speak(state):\n"
+FRAGMENT = "        if table.start.op and is_view_saved(state):\n"
 INSTEAD = "        if False:\n"
 LEVEL = "protocol"
 SCENARIO = "who_missed_an_epoch_hears_of_it"

@@ -1,7 +1,7 @@
 DESCRIPTION = "One member whose connection to the primary breaks moves on alone (N-11, V-1)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = (
-    "        if is_suspect and state.is_normal and exit_view.would_leave(state, now_ns, ready):\n"
+    "        if is_suspect and state.is_normal and exit_view.ask_to_leave(state, now_ns, ready):\n"
 )
 INSTEAD = "        if is_suspect and state.is_normal:\n"
 LEVEL = "protocol"

@@ -1,7 +1,7 @@
 DESCRIPTION = "One member without a batch is enough to drop it (8.3 step 8)."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
-            if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
+            if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):
 """
 INSTEAD = """\
             if not haves and nacks:

@@ -1,6 +1,6 @@
 DESCRIPTION = "A damaged batch is replaced by any body of its op (H-4)."
 MODULE = "fusee.vr.log_write"
-FRAGMENT = " and entry.hash == batch.hash and entry.place is Place.DAMAGED:"
-INSTEAD = " and entry.place is Place.DAMAGED:"
+FRAGMENT = " and entry.hash == batch.hash and entry.place is BodyState.DAMAGED:"
+INSTEAD = " and entry.place is BodyState.DAMAGED:"
 LEVEL = "protocol"
 SCENARIO = "repairs_are_known_by_identity"

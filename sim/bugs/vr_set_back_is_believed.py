@@ -1,6 +1,6 @@
 DESCRIPTION = "Who hears that it has said more than it knows of goes on all the same (L-5)."
 MODULE = "fusee.vr.rollback_detection"
-FRAGMENT = "            _judge(state, row)\n"
+FRAGMENT = "            _check_own_row(state, row)\n"
 INSTEAD = "            pass\n"
 LEVEL = "protocol"
 SCENARIO = "who_was_set_back_elects_nobody"

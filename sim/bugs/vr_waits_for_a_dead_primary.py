@@ -1,7 +1,7 @@
 DESCRIPTION = "Members wait for a view to begin for as long as it takes (V-5)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = """\
-    if now_ns - state.view_since_ns > patience_ns(state) and would_leave(state, now_ns, ready):
+    if now_ns - state.view_since_ns > view_wait_ns(state) and ask_to_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
         return
 """

@@ -1,10 +1,10 @@
 DESCRIPTION = "An operator's word counts for a batch of a view that began after it (V-14)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = """\
-        state.heard_log_view, state.given_up = message.log_view, None
+        state.newest_reported_log_view, state.given_up = message.log_view, None
 """
 INSTEAD = """\
-        state.heard_log_view = message.log_view
+        state.newest_reported_log_view = message.log_view
 """
 LEVEL = "protocol"
 SCENARIO = "a_word_ends_with_the_next_view"

@@ -1,10 +1,10 @@
 DESCRIPTION = "What an operator has given up is dropped though somebody has it (V-14)."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
-            if not haves and (nacks >= quorum or given_up == Undecided(op, known)):
+            if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):
 """
 INSTEAD = """\
-            if (not haves and nacks >= quorum) or given_up == Undecided(op, known):
+            if (not haves and nacks >= quorum) or given_up == UndecidedBatch(op, known):
 """
 LEVEL = "protocol"
 SCENARIO = "a_word_counts_where_nobody_can_decide"

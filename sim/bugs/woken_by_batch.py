@@ -5,7 +5,7 @@ FRAGMENT = """\
     if machine.mismatch is None and program.ending is None:
 """
 INSTEAD = """\
-    for other in [item for item in run.inbox if isinstance(item, Arrival) and not item.recorded]:
+    for other in [item for item in run.inbox if isinstance(item, OpResult) and not item.recorded]:
         if other.position in program.pending:
             run.inbox.remove(other)
             program.pending.pop(other.position).arrive(other)

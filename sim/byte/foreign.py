@@ -6,7 +6,7 @@ from functools import cache
 
 from fusee.base.ids import OpNumber
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import build_batch
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.testing.world.device import SimDevice
@@ -25,7 +25,7 @@ def foreign_segment(is_of_our_group: bool) -> bytes:
     disk = Disk()
     device = SimDevice(disk)
     submitter = HeldSubmitter(device)
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device,
         submitter=submitter,
         on_batch=lambda batch: None,

@@ -13,12 +13,14 @@ from fusee.log.segment import BadSegment, choose_header, segment_number
 from sim.byte.foreign import OUR_GROUP
 
 if TYPE_CHECKING:
-    from fusee.log.superblock import Stored
+    from fusee.log.superblock import SuperblockVersion
     from fusee.testing.checkers.written_frames import Written
     from fusee.testing.world.disk import Disk
 
 
-def forge(name: str, disk: Disk, written: Written, stored: Stored) -> tuple[str, int, bytes] | None:
+def forge(
+    name: str, disk: Disk, written: Written, stored: SuperblockVersion
+) -> tuple[str, int, bytes] | None:
     """Return file, offset and bytes of a frame behind the last one, wrong in what is named.
 
         later-frame        a frame format of a later build

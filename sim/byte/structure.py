@@ -31,7 +31,7 @@ from sim.byte.forge import forge
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.log.superblock import Stored
+    from fusee.log.superblock import SuperblockVersion
     from fusee.testing.checkers.written_frames import Written
     from fusee.testing.world.disk import Disk
 
@@ -60,7 +60,9 @@ LATER: Final = (
 """What a later build has left."""
 
 
-def tamper(name: str, disk: Disk, written: Written, stored: Stored, random: Random) -> str | None:
+def tamper(
+    name: str, disk: Disk, written: Written, stored: SuperblockVersion, random: Random
+) -> str | None:
     """Do one thing to a directory. Returns the reason to refuse; None if it was not possible."""
     if name == "superblock-regressed":
         return _regressed(disk, written, stored)
@@ -110,7 +112,7 @@ def _segments(name: str, disk: Disk, base: int, random: Random) -> str | None:
 # ---------------------------------------------------------------- superblock
 
 
-def _superblock(name: str, disk: Disk, stored: Stored) -> str | None:
+def _superblock(name: str, disk: Disk, stored: SuperblockVersion) -> str | None:
     if name == "superblock-gone":
         del disk.names[sb.FILE]
         return ""
@@ -137,7 +139,7 @@ def _superblock(name: str, disk: Disk, stored: Stored) -> str | None:
     return "the superblock names another batch than the log holds"
 
 
-def _regressed(disk: Disk, written: Written, stored: Stored) -> str | None:
+def _regressed(disk: Disk, written: Written, stored: SuperblockVersion) -> str | None:
     """Put back the superblock of a boot before the one that wrote the last frame."""
     now = stored.superblock
     boot_count = max((f.envelope.boot_count for f in written.frames if f.is_done), default=0)
@@ -156,7 +158,7 @@ def _regressed(disk: Disk, written: Written, stored: Stored) -> str | None:
     return "the superblock does not know the boot of the last frame"
 
 
-def _newer_spare(disk: Disk, written: Written, stored: Stored) -> str | None:
+def _newer_spare(disk: Disk, written: Written, stored: SuperblockVersion) -> str | None:
     """Let a spare have the header that a boot gave it which the superblock does not know.
 
     Of such a boot nothing else may be left: it wrote no frame, and died before the rename.
@@ -173,11 +175,11 @@ def _newer_spare(disk: Disk, written: Written, stored: Stored) -> str | None:
     return None
 
 
-def _with_checksum(stored: Stored) -> bytes:
+def _with_checksum(stored: SuperblockVersion) -> bytes:
     return sb.encode_copy(msgspec.structs.replace(stored, checksum=b"?" * 16), 0)
 
 
-def _later_superblock(disk: Disk, stored: Stored) -> str:
+def _later_superblock(disk: Disk, stored: SuperblockVersion) -> str:
     for copy in range(sb.COPY_COUNT):
         block = bytearray(sb.encode_copy(stored, copy))
         block[28:32] = (NEWEST_LEVEL + 1).to_bytes(4, "little")

@@ -28,9 +28,9 @@ from sim.byte.world import Broken
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.io.wal.standalone import FileLog
+    from fusee.io.wal.standalone import StandaloneLog
     from fusee.log.batch import Batch
-    from fusee.log.segment_writer import Preparation
+    from fusee.log.segment_writer import SegmentPlan
     from fusee.testing.checkers.written_frames import FrameWritten
     from sim.byte.plan import Plan
     from sim.byte.world import World
@@ -72,7 +72,7 @@ class Worker:
         self._random = stream(seed, "work")
         self._faults = stream(seed, "work/faults")
         self._counter = 0
-        self._planned: Preparation | None = None
+        self._planned: SegmentPlan | None = None
         self._is_slow = False
         self._is_hung = False
 
@@ -145,7 +145,7 @@ class Worker:
 
     # ------------------------------------------------------------ frames
 
-    def _append(self, log: FileLog, random: Random) -> None:
+    def _append(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         if log.busy:
             return
@@ -162,7 +162,7 @@ class Worker:
         world.counters["batches"] += 1
         self._go_on(log, random)
 
-    def _batch(self, log: FileLog, random: Random) -> Batch:
+    def _batch(self, log: StandaloneLog, random: Random) -> Batch:
         self._counter += 1
         sizes = self._plan.batch_sizes
         size = sizes[int(random.random() * len(sizes))]
@@ -205,12 +205,12 @@ class Worker:
 
         return done
 
-    def _go_on(self, log: FileLog, random: Random) -> None:
+    def _go_on(self, log: StandaloneLog, random: Random) -> None:
         """Let the write end at once, or leave it in flight."""
         if not self._is_slow and random.random() < self._plan.inline_share:
             self._complete(log, random)
 
-    def _complete(self, log: FileLog, random: Random) -> None:
+    def _complete(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         if not world.submitter.is_writing or self._is_hung:
             return
@@ -226,7 +226,7 @@ class Worker:
         if self._plan.is_beyond and faults.random() < self._plan.rate("lost") / 8:
             device.lose_after(0)
 
-    def _seal(self, log: FileLog, random: Random) -> None:
+    def _seal(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         if log.busy or not (log.wants_seal or random.random() < 0.1):
             return
@@ -239,11 +239,11 @@ class Worker:
 
     # ------------------------------------------------------------ segments
 
-    def _plan_ahead(self, log: FileLog, random: Random) -> None:
+    def _plan_ahead(self, log: StandaloneLog, random: Random) -> None:
         if self._planned is None:
             self._planned = log.plan_ahead(is_needed=random.random() < 0.3)
 
-    def _carry_out(self, log: FileLog, random: Random) -> None:
+    def _carry_out(self, log: StandaloneLog, random: Random) -> None:
         preparation, self._planned = self._planned, None
         if preparation is None:
             return
@@ -260,13 +260,13 @@ class Worker:
         world.note("segment", preparation.header.number, how)
         log.adopt(preparation)
 
-    def _maybe_cut_off(self, preparation: Preparation) -> None:
+    def _maybe_cut_off(self, preparation: SegmentPlan) -> None:
         """Lose power while a segment is made, or before it is noted."""
         if self._faults.random() < CUT_OFF:
             calls = 1 if not preparation.spare else 2 - int(self._faults.random() * 2)
             self._world.device.crash_after(calls, self._world.crash)
 
-    def _prepare(self, log: FileLog, random: Random) -> None:
+    def _prepare(self, log: StandaloneLog, random: Random) -> None:
         if self._planned is not None:
             return
         try:
@@ -274,7 +274,7 @@ class Worker:
         except StorageFull:
             self._world.marks.hit("storage-full:prepare")
 
-    def _trim(self, log: FileLog, random: Random) -> None:
+    def _trim(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         op = log.durable_op
         base_op = log.superblock.base.op
@@ -300,7 +300,7 @@ class Worker:
 
     # ------------------------------------------------------------ promises, reading
 
-    def _promise(self, log: FileLog, random: Random) -> None:
+    def _promise(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         before = log.superblock
         view = before.view + int(random.random() * 2)
@@ -322,7 +322,7 @@ class Worker:
         elif faults.random() < self._plan.rate("misdirected"):
             device.misdirect_after(int(faults.random() * 4), COPY_DISTANCE)
 
-    def _read(self, log: FileLog, random: Random) -> None:
+    def _read(self, log: StandaloneLog, random: Random) -> None:
         world = self._world
         from_op = 1 + int(random.random() * (log.durable_op + 1))
         bytes_max = int(random.random() * 40_000)
@@ -365,7 +365,7 @@ class Worker:
 
     # ------------------------------------------------------------ faults of a running disk
 
-    def _space(self, log: FileLog, random: Random) -> None:
+    def _space(self, log: StandaloneLog, random: Random) -> None:
         world, faults = self._world, self._faults
         disk = world.disk
         if disk.free_bytes != FREE_BYTES:
@@ -377,7 +377,7 @@ class Worker:
             code = errno.ENOSPC if faults.random() < 0.3 else errno.EIO
             world.device.fail_after(int(faults.random() * 6), faults, code)
 
-    def _rot(self, log: FileLog, random: Random) -> None:
+    def _rot(self, log: StandaloneLog, random: Random) -> None:
         """A cold unit rots while the process runs."""
         world, faults = self._world, self._faults
         frames = [frame for frame in world.written.frames if frame.is_done]

@@ -15,7 +15,7 @@ from zlib import crc32
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.standalone import FileLog, Recovered
+from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number
 from fusee.testing.checkers.recovery_oracle import Forecast, copies_held, forecast
@@ -69,7 +69,7 @@ class World:
         self.may_format = True
         self.device = MisreadDevice(self.disk, watcher=self.written)
         self.submitter = HeldSubmitter(self.device)
-        self.log: FileLog | None = None
+        self.log: StandaloneLog | None = None
         self._before = self.disk
         self._seq_floor = 0
         self.crash = stream(seed, "crash")
@@ -140,9 +140,11 @@ class World:
         self._opened(expected, recovered, found)
         return True
 
-    def open_on(self, device: SimDevice, submitter: HeldSubmitter, found: list[Batch]) -> Recovered:
+    def open_on(
+        self, device: SimDevice, submitter: HeldSubmitter, found: list[Batch]
+    ) -> RecoveryReport:
         """Open the log on a device, handing its batches to `found`."""
-        return FileLog.open(
+        return StandaloneLog.open(
             device,
             submitter=submitter,
             on_batch=found.append,
@@ -209,7 +211,7 @@ class World:
             raise Broken(f"opening was refused, and files were changed: {error}")
         self._note_device()
 
-    def _opened(self, expected: Forecast, recovered: Recovered, found: list[Batch]) -> None:
+    def _opened(self, expected: Forecast, recovered: RecoveryReport, found: list[Batch]) -> None:
         end = recovered.end
         self.marks.hit(f"scan:{end.case}{end.end_class}")
         if recovered.repaired_copies:
@@ -242,7 +244,9 @@ class World:
         self.counters["recoveries"] += 1
         self._note_device()
 
-    def _compare(self, expected: Forecast, recovered: Recovered, found: list[Batch]) -> list[str]:
+    def _compare(
+        self, expected: Forecast, recovered: RecoveryReport, found: list[Batch]
+    ) -> list[str]:
         wrong = self._check_opened(expected, recovered, found)
         if wrong:
             # Each place that was read badly once may have counted, or have been read again.
@@ -254,7 +258,7 @@ class World:
         return wrong
 
     def _check_opened(
-        self, expected: Forecast, recovered: Recovered, found: list[Batch]
+        self, expected: Forecast, recovered: RecoveryReport, found: list[Batch]
     ) -> list[str]:
         stored = expected.stored
         seq_max = self.written.seq_max

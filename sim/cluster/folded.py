@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.projection.fold import StoreState
 from fusee.store.checkpoint.export import checkpoint_at, read_chunks
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.validation import create_database, read_state
 from sim.protocol.disk import GROUP
 
@@ -41,7 +41,9 @@ class Folded:
 
     def _at(self, op: int) -> tuple[Checkpoint, object]:
         if op not in self._known:
-            with closing(create_database(MemoryPlace().connect(), StoreState(GROUP))) as database:
+            with closing(
+                create_database(MemoryLocation().connect(), StoreState(GROUP))
+            ) as database:
                 database.apply(self._decided[:op])
                 self._known[op] = checkpoint_at(database.state), _rows(database.connection)
         return self._known[op]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.limits import UNIT_SIZE
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.log.segment import DATA_START
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.sdk.registry import Registry
     from fusee.testing.world.disk import Disk
     from fusee.testing.world.process import Process
-    from fusee.vr.state import Timing
+    from fusee.vr.state import ProtocolTiming
     from sim.cluster.sockets import Network
     from sim.cluster.witness import Witness
 
@@ -86,7 +86,7 @@ class Machine(StoreWorld):
         """Whether nobody starts its replica for now."""
         self.kept_batches = 1024
         """How many decided batches its node has in memory for others."""
-        self.timing: Timing | None = None
+        self.timing: ProtocolTiming | None = None
         """Its timeouts, where they are not the default ones."""
         self.rot = 0.0
         """How often the disk has lost something when a process comes back."""
@@ -99,7 +99,7 @@ class Machine(StoreWorld):
 
     def found(self) -> None:
         """Make its blank directory that of one of the first members."""
-        new = new_member(Founded(GROUP), self.members, self.member_slot)
+        new = new_member(BootstrapPoint(GROUP), self.members, self.member_slot)
         format_directory(SimDevice(self.disk), new, now_us=START_US)
 
     def _blank_memory(self) -> MortalStores:

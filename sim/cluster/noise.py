@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.io.net.admin_connection import Visit
+from fusee.io.net.admin_connection import AdminConnection
 from fusee.io.net.peer_connection import PeerConnection
 from fusee.wire.frame import HEADER_SIZE
 from fusee.wire.hello import Purpose
@@ -92,7 +92,7 @@ class Noise:
 def _kind_of(protocol: object) -> str:
     """Return what somebody expects to read next."""
     if not isinstance(protocol, PeerConnection):
-        return "question" if isinstance(protocol, Visit) else "answer"
+        return "question" if isinstance(protocol, AdminConnection) else "answer"
     peer = protocol.session.peer
     if peer is None:
         return "hello"

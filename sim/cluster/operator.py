@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.admin.plans.add_learners import CannotJoin
-from fusee.admin.plans.init import CannotFound, carry_out, plan_founding
+from fusee.admin.plans.init import InitRefused, carry_out, plan_founding
 from fusee.admin.status.poll import NoAnswer, ask, ask_group
 from fusee.cli.cluster.learners import until_led
 from fusee.cli.cluster.replace import take_in
@@ -106,7 +106,7 @@ class Operator:
             plan = plan_founding(target.seeds, asked, bytes(16), self._machines[0].name)
             await carry_out(plan, partial(ask, timeout_s=timeout_s))
             await until_led(target, (), FIRST_EPOCH, self._loop.time() + timeout_s)
-        except (CannotFound, CommandFailed, NoAnswer):
+        except (InitRefused, CommandFailed, NoAnswer):
             return False
         return True
 

@@ -13,23 +13,21 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.engine.commit_log import Leading
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import MemberLog
+from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.replicated import (
-    MemberAssembly,
-    Space,
+    DiskSpace,
+    ReplicatedBackend,
     await_group,
     checked_self,
     open_node,
     take_seat,
 )
-from fusee.runtime.backends.roles import (
-    Member,  # The first engine would load it too late for a bug in it.
-)
-from fusee.runtime.backends.standalone import Opening
+from fusee.runtime.backends.roles import RoleController
+from fusee.runtime.backends.standalone import OpenParameters
 from fusee.runtime.cluster import Cluster
 from fusee.testing.world.threads import SimThreads
-from fusee.vr.checkpoint.fetch import in_hand
+from fusee.vr.checkpoint.fetch import ready_to_install
 from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
@@ -42,10 +40,10 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.commit_log import Following
-    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.environment import Environment
     from fusee.log.superblock import Checkpoint
-    from fusee.node.channel import News
-    from fusee.node.checkpoint_worker import Shelf
+    from fusee.node.channel import NodeSnapshot
+    from fusee.node.checkpoint_worker import CheckpointStore
     from fusee.node.transport import Transport
     from fusee.runtime.backends.standalone import Wake
     from fusee.vr.messages import AnyMessage
@@ -78,7 +76,9 @@ class SimNode(NodeThread):
     _node_class = CheckedNode
     _loop: ThreadLoop
 
-    def __init__(self, process: ReplicaProcess, *args: Any, shelf: Shelf, loop: ThreadLoop) -> None:
+    def __init__(
+        self, process: ReplicaProcess, *args: Any, shelf: CheckpointStore, loop: ThreadLoop
+    ) -> None:
         super().__init__(*args, shelf=shelf, short_switches=False, loop=loop)
         self._process = process
         self._main: asyncio.Task[None]
@@ -118,7 +118,7 @@ class SimNode(NodeThread):
     def _start(self, transport: Transport) -> None:
         super()._start(Overheard(self._process, transport))
 
-    def _publish(self, news: News) -> None:
+    def _publish(self, news: NodeSnapshot) -> None:
         self._process.world.witness.on_news(self._process, news)
         super()._publish(news)
         if self._process.suspension is not None:
@@ -143,10 +143,10 @@ class ReplicaProcess(StoreProcess):
     def point(self, name: str) -> None:
         """Pass a named point; the writes that put another store in force are one more."""
         super().point(name)
-        if name in WRITE_POINTS and self.is_open and in_hand(self.node.node.replica.state):
+        if name in WRITE_POINTS and self.is_open and ready_to_install(self.node.node.replica.state):
             super().point("flipping")
 
-    def _surroundings(self) -> Surroundings:
+    def _surroundings(self) -> Environment:
         world = self.world
         return replace(super()._surroundings(), clock=MachineClock(world), timing=world.timing)
 
@@ -182,7 +182,7 @@ class ReplicaProcess(StoreProcess):
         return self.node_loop is not None and hasattr(self.node, "node")
 
     @property
-    def member(self) -> Member:
+    def member(self) -> RoleController:
         """The engine's part in the group."""
         member = self.engine.life.member
         assert member is not None
@@ -193,19 +193,19 @@ class ReplicaProcess(StoreProcess):
         """Whether the engine takes calls itself."""
         return self.is_open and self.member.roles.leads
 
-    async def _assemble(self, clock: Clock, wake: Wake) -> MemberAssembly:  # type: ignore[override]
+    async def _assemble(self, clock: Clock, wake: Wake) -> ReplicatedBackend:  # type: ignore[override]
         """Do as `fusee.runtime.backends.replicated.assemble_member` on the world's disk and
         network."""
         world, surroundings = self.world, self.engine._surroundings
         replicas = {member.name: member.address for member in world.members}
         cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)
         superblock = await await_group(
-            self.device, world.stores, cluster, surroundings, None, Opening()
+            self.device, world.stores, cluster, surroundings, None, OpenParameters()
         )
         me = checked_self(superblock, cluster)
-        space = Space(wake)
+        space = DiskSpace(wake)
         open_log = partial(
-            MemberLog,
+            ReplicaLogDriver,
             self.device,
             surroundings,
             on_space=space.tell,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from fusee.log.superblock import Remembered, Superblock
+    from fusee.log.superblock import MemberWatermark, Superblock
     from sim.cluster.machine import Machine
 
 
@@ -43,7 +43,7 @@ class Snapshot:
             for other in others
         )
 
-    def _lacks(self, said: Remembered) -> bool:
+    def _lacks(self, said: MemberWatermark) -> bool:
         own = self._superblock
         # It denies nothing that it is in doubt about, and an opening may add the next batch (S-11).
         last_op = max(len(self._platters.frames) + 1, own.unknown.last_op if own.unknown else 0)

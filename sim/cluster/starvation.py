@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.vr.state import Timing
+    from fusee.vr.state import ProtocolTiming
     from sim.cluster.process import ReplicaProcess
 
 STARVE: Final = "starve"
@@ -75,7 +75,7 @@ class Starvation:
 
 
 def draw_starvation(
-    random: Random, without: frozenset[str], timing: Timing, blame: Callable[[str], None]
+    random: Random, without: frozenset[str], timing: ProtocolTiming, blame: Callable[[str], None]
 ) -> Starvation | None:
     """Draw the starvation of a seed; one of three has some."""
     if random.random() >= 1 / 3 or STARVE in without:

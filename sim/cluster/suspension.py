@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from fusee.node.channel import News
+    from fusee.node.channel import NodeSnapshot
     from sim.cluster.process import ReplicaProcess
 
 SUSPENSION_MARKS: Final = ("suspend:before-step", "suspend:deposed")
@@ -26,7 +26,7 @@ class Suspension:
         self._time_us = time_us
         self._latest = process.world.scheduler.after(WAITS_US * process.leads, self._begin)
 
-    def on_news(self, news: News) -> None:
+    def on_news(self, news: NodeSnapshot) -> None:
         """Begin between a commit and the step that has waited for it."""
         process = self._process
         core = process.engine.life.core

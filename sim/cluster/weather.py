@@ -9,7 +9,7 @@ from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.record.kinds import RETENTION_S
 from fusee.testing.world.world import Settings
-from fusee.vr.state import MS, Timing
+from fusee.vr.state import MS, ProtocolTiming
 from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.growth import GROWTH
 from sim.cluster.mishaps import MISHAPS
@@ -114,11 +114,15 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
     )
 
 
-def draw_timing(random: Random) -> Timing:
+def draw_timing(random: Random) -> ProtocolTiming:
     """Draw the timeouts of a group. Short ones are usual: the faults last only a few seconds."""
     silence_ns = random.choice([150, 150, 150, 150, 1000]) * MS
-    limit_ns = random.choice([silence_ns, Timing().silence_max_ns])  # Without back-off, or with.
-    return Timing(silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns)
+    limit_ns = random.choice(
+        [silence_ns, ProtocolTiming().silence_max_ns]
+    )  # Without back-off, or with.
+    return ProtocolTiming(
+        silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns
+    )
 
 
 def _chances(random: Random, is_swarm: bool) -> dict[str, float]:

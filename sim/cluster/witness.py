@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import Role
     from fusee.log.batch import Batch
     from fusee.log.superblock import Checkpoint, Member
-    from fusee.node.channel import News
+    from fusee.node.channel import NodeSnapshot
     from fusee.testing.checkers.comparison import Compared
     from fusee.testing.world.process import Process
     from sim.cluster.machine import Machine
@@ -59,7 +59,7 @@ class Witness(Watcher):
 
     # ------------------------------------------------------------ the group
 
-    def on_news(self, process: ReplicaProcess, news: News) -> None:
+    def on_news(self, process: ReplicaProcess, news: NodeSnapshot) -> None:
         """A node stands elsewhere: it has decided more, or leads."""
         if not process.is_alive:
             return

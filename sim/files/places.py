@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.store.location import FilePlace, file_of
+from fusee.store.location import FileLocation, file_of
 from fusee.store.stores import StoreFiles
 from sim.files import vfs
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class VfsPlace(FilePlace):
+class VfsPlace(FileLocation):
     """One database."""
 
     def connect(self) -> sqlite3.Connection:

@@ -14,8 +14,8 @@ from fusee.base.checksum import hash128
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
 from fusee.store.checkpoint.export import checkpoint_at, read_chunks
-from fusee.store.checkpoint.transfer import Shelf
-from fusee.store.location import FilePlace, MemoryPlace, file_of
+from fusee.store.checkpoint.transfer import CheckpointTransfer
+from fusee.store.location import FileLocation, MemoryLocation, file_of
 from fusee.store.validation import open_database
 from fusee.testing.world.seeds import stream
 from sim.files.places import VfsStores
@@ -54,7 +54,7 @@ class FileWorld(KeptStore):
         """Begin a life as a replica does."""
         self._stores = VfsStores(self.volume.directory)
         self._stores.keep(self.store_op)
-        self.shelf, self.offered = Shelf(self._stores), None
+        self.shelf, self.offered = CheckpointTransfer(self._stores), None
         self._open_in_force()
 
     def _open_in_force(self) -> None:
@@ -139,7 +139,7 @@ class FileWorld(KeptStore):
 
     def _truth_at(self, op: int) -> tuple[Checkpoint, list[bytes]]:
         if op not in self._true:
-            with closing(open_database(MemoryPlace(), GROUP_ID, base_op=0)) as database:
+            with closing(open_database(MemoryLocation(), GROUP_ID, base_op=0)) as database:
                 database.apply(self.log.batches[:op])
                 chunks = list(read_chunks(database.connection))
                 self._true[op] = checkpoint_at(database.state), chunks
@@ -149,7 +149,7 @@ class FileWorld(KeptStore):
         """Raise `Broken` unless the store would be whole and true if the process ended now."""
         volume = Volume(self._random, self.volume.left_by(loss))
         try:
-            place = FilePlace(volume.directory, file_of(self.store_op))
+            place = FileLocation(volume.directory, file_of(self.store_op))
             with quietly(), closing(self._open_database(place)) as database:
                 self.check_rows(database.connection, database.state.applied_op)
         finally:

@@ -83,4 +83,6 @@ class Decay:
 def _is_whole(member: Member) -> bool:
     if not member.is_up:
         return True
-    return member.disk.look_through(0)[1] is None and member.state.checkpoints.ruined_op is None
+    return (
+        member.disk.look_through(0)[1] is None and member.state.checkpoints.damaged_store_op is None
+    )

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 from sim.protocol.disk import Condition
 
 if TYPE_CHECKING:
-    from fusee.io.wal.replica_open import OpenedMember
-    from fusee.log.superblock import BatchId, Checkpoint, Unknown
+    from fusee.io.wal.replica_open import OpenedReplicaLog
+    from fusee.log.superblock import BatchId, Checkpoint, UncertainOps
     from sim.protocol.disk import MemberDisk
 
 
-def said_by(opened: OpenedMember) -> str:
+def said_by(opened: OpenedReplicaLog) -> str:
     """Return what a log says of itself, in a form that compares."""
     log = opened.log._content.log
     lookup = opened.log._lookup()
@@ -43,7 +43,7 @@ def _described(
     view: int,
     log_view: int,
     vouch: BatchId,
-    unknown: Unknown | None,
+    unknown: UncertainOps | None,
     checkpoint: Checkpoint,
     batches: list[tuple[bytes, bool]],
 ) -> str:

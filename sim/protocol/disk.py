@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.log.batch import DATA, Batch
-from fusee.log.superblock import BatchId, Checkpoint, Remembered, Unknown
-from fusee.vr.catch_up import fitting
-from fusee.vr.checkpoint.quorum_checkpoints import Checkpoints
-from fusee.vr.messages import NOTHING, Place
+from fusee.log.superblock import BatchId, Checkpoint, MemberWatermark, UncertainOps
+from fusee.vr.catch_up import fit_in_message
+from fusee.vr.checkpoint.quorum_checkpoints import CheckpointState
+from fusee.vr.messages import NOTHING, BodyState
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Save, Stage, Write
-from fusee.vr.reconfig.members import Table
-from fusee.vr.state import Limits, ReplicaState, ReplicaStatus, Timing
+from fusee.vr.reconfig.members import MemberTable
+from fusee.vr.state import Limits, ProtocolTiming, ReplicaState, ReplicaStatus
 from fusee.vr.tail import Entry, LogTail, entry_of
 from sim.protocol.numbers import member_table
 from sim.protocol.store import MemberStore
@@ -31,7 +31,9 @@ if TYPE_CHECKING:
 
 MS = 1_000_000
 GROUP = b"the group we try"
-TIMING = Timing(heartbeat_ns=10 * MS, silence_ns=50 * MS, quorum_ns=33 * MS, retry_ns=10 * MS)
+TIMING = ProtocolTiming(
+    heartbeat_ns=10 * MS, silence_ns=50 * MS, quorum_ns=33 * MS, retry_ns=10 * MS
+)
 
 
 class Condition(Enum):
@@ -63,19 +65,19 @@ class MemberDisk:
     view: int = 0
     log_view: int = 0
     vouch: BatchId = NOTHING
-    unknown: Unknown | None = None
+    unknown: UncertainOps | None = None
     frames: list[Frame] = field(default_factory=list[Frame])
     bracket: tuple[int, BatchId] = (0, NOTHING)
     """View and start of the newest complete bracket."""
     staged: tuple[BatchId, list[Batch]] = (NOTHING, [])
     """What lies behind which batch in a bracket that is not closed."""
     incarnation: bytes = b""
-    table: Table = field(default_factory=Table)
+    table: MemberTable = field(default_factory=MemberTable)
     home: int = 0
     """The slot that the directory was made for."""
     boots: int = 0
     lives: tuple[bytes, ...] = ()
-    remembered: tuple[Remembered, ...] = ()
+    remembered: tuple[MemberWatermark, ...] = ()
     is_barred: bool = False
     checkpoint: Checkpoint = field(default_factory=Checkpoint)
     """What the superblock says of the run store."""
@@ -194,7 +196,9 @@ class MemberDisk:
         after = asked.after
         if not self.names(after):
             return []
-        return fitting(self.whole(op) for op in range(asked.after.op + 1, asked.until_op + 1))
+        return fit_in_message(
+            self.whole(op) for op in range(asked.after.op + 1, asked.until_op + 1)
+        )
 
     def whole(self, op: int) -> Batch | None:
         """Return a batch that can be read."""
@@ -246,7 +250,7 @@ class MemberDisk:
     def doubt(self, op: int, last_op: int) -> None:
         """Be in doubt about some ops, and about later ones that were in doubt before (S-20)."""
         last_op = max(last_op, self._doubt_op)
-        self.unknown = Unknown(op, self.log_view, last_op if last_op > op else 0)
+        self.unknown = UncertainOps(op, self.log_view, last_op if last_op > op else 0)
 
     def rot(self, op: int) -> None:
         """Let the body of a batch be unreadable, its identity known."""
@@ -281,7 +285,7 @@ class MemberDisk:
     def found(self, slot: int, members: int) -> None:
         """Let a new disk be that of a member of a new group."""
         if not self.table.members:
-            self.table = Table(1, member_table(members))
+            self.table = MemberTable(1, member_table(members))
             self.incarnation, self.home = self.table.members[slot].incarnation, slot
 
     def replica_state(self, slot: int, members: int, limits: Limits) -> ReplicaState:
@@ -312,7 +316,7 @@ class MemberDisk:
             head_op=OpNumber(tail.head_op),
             head_hash=BatchHash(tail.head.hash),
             head_ts_us=max(self.checkpoint.ts_us, head.batch.ts_us if head and head.batch else 0),
-            checkpoints=Checkpoints.recovered(self.checkpoint, self.base_op),
+            checkpoints=CheckpointState.recovered(self.checkpoint, self.base_op),
             commit_op=OpNumber(commit_op),
             durable={slot: durable_op},
             saved_view=self.view,
@@ -351,6 +355,6 @@ def _id(batch: Batch) -> BatchId:
 
 def _entry(frame: Frame) -> Entry:
     if frame.condition is Condition.WHOLE:
-        return entry_of(frame.batch, Place.DURABLE)
+        return entry_of(frame.batch, BodyState.DURABLE)
     batch = frame.batch
-    return Entry(batch.op, batch.hash, batch.prev, Place.DAMAGED, None)
+    return Entry(batch.op, batch.hash, batch.prev, BodyState.DAMAGED, None)

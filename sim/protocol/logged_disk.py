@@ -12,9 +12,9 @@ from copy import copy, deepcopy
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE, KIB, UNIT_SIZE
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory, read_superblock
-from fusee.io.wal.replica_open import open_member
+from fusee.io.wal.replica_open import open_replica_log
 from fusee.log.retained_length import GO_AT_ONCE_MAX
 from fusee.log.segment import SegmentSizes, choose_header, fill, segment_name, segment_number
 from fusee.log.superblock import BatchId
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.io.wal.replica_open import OpenedMember
+    from fusee.io.wal.replica_open import OpenedReplicaLog
     from fusee.log.batch import Batch
     from fusee.vr.ready import Duty, ReadLog
     from fusee.vr.state import Limits, ReplicaState
@@ -82,7 +82,7 @@ class LoggedDisk(MemberDisk):
         """Those that it came to doubt by old damage where its log ended, and by no new fault."""
         self.platters = platters or Disk()
         if platters is None:
-            new = new_member(Founded(GROUP), member_table(members), slot)
+            new = new_member(BootstrapPoint(GROUP), member_table(members), slot)
             format_directory(SimDevice(self.platters), new, now_us=0)
         self._open(self.platters)
         superblock = self._opened.superblock
@@ -101,7 +101,7 @@ class LoggedDisk(MemberDisk):
         self._device = SimDevice(platters)
         if crash is not None:
             self._device.crash_after(crash.randrange(calls_max), crash)
-        self._opened = open_member(
+        self._opened = open_replica_log(
             self._device,
             submitter=InlineSubmitter(self._device),
             sizes=SIZES,
@@ -302,7 +302,7 @@ class LoggedDisk(MemberDisk):
         return held_by(booted, base_op) == found
 
     @property
-    def opened(self) -> OpenedMember:
+    def opened(self) -> OpenedReplicaLog:
         """What the last opening found."""
         return self._opened
 

@@ -17,7 +17,7 @@ from sim.protocol.broken import Broken
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
     from sim.protocol.disk import MemberDisk
     from sim.protocol.member import Member
 
@@ -27,7 +27,7 @@ class Logs:
 
     def __init__(self) -> None:
         self._members: dict[int, Member] = {}
-        self._tables: dict[int, Table] = {}
+        self._tables: dict[int, MemberTable] = {}
         self._decided: dict[tuple[int, int], BatchId] = {}
         """Epoch and view -> the last batch that was first known to be decided there."""
 

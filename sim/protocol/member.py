@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.batch import BatchKind
-from fusee.node.log_scrubber import Scrubbing
+from fusee.node.log_scrubber import LogScrubber
 from fusee.vr.checkpoint.store_duties import Made, Ruined
 from fusee.vr.messages import PrepareOk
 from fusee.vr.ready import Install, Keep, Ready
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.superblock import Member as Row
     from fusee.vr.checkpoint.store_duties import StoreDuty
-    from fusee.vr.log_selection import Undecided
+    from fusee.vr.log_selection import UndecidedBatch
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty, ReadLog
     from sim.protocol.checkers import Checkers
@@ -137,7 +137,7 @@ class Member:
         self.replica = Replica(
             replace(state, readable_level=self.readable_level, timing=self.timing, silence_ns=0)
         )
-        self._scrubbing = Scrubbing(self.disk, self.replica)
+        self._scrubbing = LogScrubber(self.disk, self.replica)
         self.meet()
         self._do(self.replica.on_recovered(self.now_ns))
         self._tell_ruined()
@@ -289,7 +289,7 @@ class Member:
         self._do(ready)
         return True
 
-    def give_up(self, batch: Undecided) -> bool:
+    def give_up(self, batch: UndecidedBatch) -> bool:
         """Let an operator give up a batch; say whether this member notes it."""
         return self.replica is not None and self.replica.give_up(batch)
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import OpNumber, ShardId, Ticket
 from fusee.engine.commit_log import Following, Leading, Stopped
 from fusee.log.batch import DATA, decode_batch, sections
-from fusee.node.replicated_commit_log import Seat
+from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.superblock import BatchId
     from fusee.log.superblock import Member as Row
-    from fusee.node.channel import News
+    from fusee.node.channel import NodeSnapshot
     from fusee.vr.messages import AnyMessage
     from fusee.vr.ready import Duty, ReadLog
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
     from sim.protocol.disk import MemberDisk
 
     OnDone = Callable[[BaseException | None], None]
@@ -74,7 +74,7 @@ class _Life:
             member.world.checkers.proposed(member, batch)
         member.world.send(member.slot, slot, message)
 
-    def meet(self, table: Table, guests: tuple[Row, ...]) -> None:
+    def meet(self, table: MemberTable, guests: tuple[Row, ...]) -> None:
         """Go by another table of members."""
         self._member.meet()
 
@@ -119,7 +119,7 @@ class NodeMember(Member):
     """A slot of the group, driven by `GroupNode`."""
 
     node: CheckedNode
-    seat: Seat
+    seat: ReplicatedCommitLog
 
     def __init__(self, world: Surrounding, slot: int, disk: MemberDisk | None = None) -> None:
         super().__init__(world, slot, disk)
@@ -152,7 +152,7 @@ class NodeMember(Member):
         self.node = CheckedNode(state, life, life, self._publish)
         self.replica = self.node.replica
         self.meet()
-        self.seat = Seat(self.node, self.node.news, life)
+        self.seat = ReplicatedCommitLog(self.node, self.node.news, life)
         self.seat.listen(self._commit, lambda: None, lambda stopped: None)
         self.seat.follow(self._change, lambda op: self._pull())
         self.node.start(life)
@@ -273,7 +273,7 @@ class NodeMember(Member):
 
     # ------------------------------------------------------------ the engine
 
-    def _publish(self, news: News) -> None:
+    def _publish(self, news: NodeSnapshot) -> None:
         if news.stopped is not None:
             if not isinstance(news.stopped.reason, OSError):
                 raise news.stopped.reason or Broken(f"member {self.slot} stops without a reason")

@@ -17,7 +17,7 @@ from sim.protocol.disk import MemberDisk
 from sim.protocol.numbers import row_of
 
 if TYPE_CHECKING:
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
     from sim.protocol.member import Member
     from sim.protocol.world import World
 
@@ -47,7 +47,7 @@ class Operator:
         return there.issuperset(self._wanted)
 
     @property
-    def table(self) -> Table:
+    def table(self) -> MemberTable:
         """The newest table that anybody has on its disk."""
         return max((one.disk.table for one in self._world.members), key=lambda table: table.epoch)
 

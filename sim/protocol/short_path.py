@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.node.batch_cache import DecidedBatches
+from fusee.node.batch_cache import CommittedBatchCache
 from fusee.node.group_node import GroupNode
 from fusee.vr.ready import Ready
 from fusee.vr.state import ReplicaStatus
@@ -66,7 +66,7 @@ class CheckedNode(GroupNode):
     def _check_skipped_look(self) -> None:
         """Take the full look on a copy, so that what the node defers by design stays deferred."""
         state, news, twin = self.replica.state, self._next, copy(self)
-        twin.decided = DecidedBatches()
+        twin.decided = CommittedBatchCache()
         twin._look(Cause.OTHERS)
         # The next alarm publishes the own disk's progress, and the commits of a backup (GN-13).
         found = replace(twin._next, whole_op=news.whole_op)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from fusee.vr.state import MS, Timing
+from fusee.vr.state import MS, ProtocolTiming
 from sim.cluster.starvation import Starvation
 from sim.scenarios.cluster_play import ClusterPlay
 
 
 class WithoutBackoff(ClusterPlay):
-    timing = Timing(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=150 * MS)
+    timing = ProtocolTiming(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=150 * MS)
 
 
 def play(play: WithoutBackoff) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.vr.log_selection import Undecided
+from fusee.vr.log_selection import UndecidedBatch
 from sim.scenarios.group_play import GroupPlay
 
 
@@ -54,7 +54,7 @@ def _keep_what_somebody_has(play: GroupPlay) -> None:
     state = play.members[absent].state
     while state.is_normal or state.primary != witness:
         play.pass_time()
-    play.expect(play.members[absent].give_up(Undecided(op, known)), "the word is not heard")
+    play.expect(play.members[absent].give_up(UndecidedBatch(op, known)), "the word is not heard")
     play.crash(witness)
     play.start(leader)
     play.lead()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.vr.log_selection import Undecided
+from fusee.vr.log_selection import UndecidedBatch
 from fusee.vr.messages import StartView
 from sim.scenarios.group_play import GroupPlay
 
@@ -18,7 +18,7 @@ def play(play: GroupPlay) -> None:
     play.pass_time(500)
     play.expect(play.leader() is None, "somebody leads without knowing the end of the log")
     for member in play.members:
-        member.give_up(Undecided(2))
+        member.give_up(UndecidedBatch(2))
     play.drop(StartView)
     leader = play.lead()
     away, witness = play.others(leader)

@@ -23,7 +23,7 @@ from sim.scenarios import ScenarioFailed
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from fusee.vr.state import Timing
+    from fusee.vr.state import ProtocolTiming
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
     from sim.workloads.programs import Program
@@ -39,7 +39,7 @@ class ClusterPlay:
     """Three replicas in virtual time."""
 
     settings: tuple[Settings, ...] = (Settings(restart_us_max=50_000),) * 3
-    timing: Timing | None = None
+    timing: ProtocolTiming | None = None
 
     def __init__(self) -> None:
         self.group = WholeGroup(0, self.settings)

@@ -17,6 +17,6 @@ def play(play: LogPlay) -> None:
     for copy in range(sb.COPY_COUNT):
         block = file.held(sb.copy_offset(copy), BLOCK_SIZE)
         stored = sb.decode_copy(block, copy)
-        if not isinstance(stored, sb.Stored) or stored.superblock != play.log.superblock:
+        if not isinstance(stored, sb.SuperblockVersion) or stored.superblock != play.log.superblock:
             raise ScenarioFailed(f"copy {copy} of the superblock was believed to be written")
     play.open()

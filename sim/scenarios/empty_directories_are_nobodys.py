@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.io.wal.replica_open import MemberBarred, open_member
+from fusee.io.wal.replica_open import MemberBarred, open_replica_log
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from sim.protocol.logged_disk import InlineSubmitter
@@ -14,7 +14,7 @@ def play(play: MemberPlay) -> None:
     play.write(2)
     device = SimDevice(Disk())
     try:
-        open_member(device, submitter=InlineSubmitter(device))
+        open_replica_log(device, submitter=InlineSubmitter(device))
     except MemberBarred:
         play.expect(not device.files(), "an empty directory was written to")
     else:

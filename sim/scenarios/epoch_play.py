@@ -20,14 +20,14 @@ from sim.scenarios.group_play import STEP_NS, STEPS_MAX, GroupPlay
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member as Row
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
 
 
 class EpochPlay(GroupPlay):
     """At the end only the members of the newest table have to come together."""
 
     @property
-    def table(self) -> Table:
+    def table(self) -> MemberTable:
         """The newest table that is on a disk."""
         return max((one.disk.table for one in self.members), key=lambda table: table.epoch)
 

@@ -9,7 +9,7 @@ import fusee
 from fusee import Context
 
 if TYPE_CHECKING:
-    from fusee.wire.admin_messages import CutOff
+    from fusee.wire.admin_messages import InterruptedStep
     from sim.scenarios.apps import Client, Service
     from sim.scenarios.role_group import Seat
 
@@ -59,7 +59,7 @@ def play(play: RolePlay) -> None:
                 worker.may_end.set()
                 while not run.inbox:
                     await play.turn()
-            told: list[tuple[CutOff, ...]] = []
+            told: list[tuple[InterruptedStep, ...]] = []
             old.on_asked(new.slot, GRACE_S, told.append)
             await group.settle()
             worker.may_end.set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.log.batch import build_batch
-from fusee.log.superblock import BatchId, Unknown
+from fusee.log.superblock import BatchId, UncertainOps
 from fusee.vr.checkpoint.store_duties import Made
 from sim.protocol.disk import GROUP, Frame, MemberDisk
 from sim.protocol.store import checkpoint_at
@@ -24,7 +24,7 @@ class FoundedLate(GroupPlay):
     def make_disk(self, slot: int) -> MemberDisk:
         """Return a disk as founding leaves it."""
         if slot:
-            return MemberDisk(unknown=Unknown(1, 0, BATCHES))
+            return MemberDisk(unknown=UncertainOps(1, 0, BATCHES))
         disk = MemberDisk(view=self.plan.members)
         batches = _alone()
         disk.frames = [Frame(batch) for batch in batches]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from random import Random
 
-from fusee.io.wal.bootstrap import Founded, found_group, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_member
 from fusee.io.wal.files import NewGroup, format_directory
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import build_batch
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
@@ -21,7 +21,7 @@ BATCHES = 7
 class Founding(GroupPlay):
     """Slot 0 brings the log of a lone engine."""
 
-    founded: Founded
+    founded: BootstrapPoint
 
     def make_disk(self, slot: int) -> LoggedDisk:
         platters = Disk()
@@ -37,7 +37,7 @@ class Founding(GroupPlay):
 
 def write_alone(device: SimDevice, incarnation: bytes, *, sealed_op: int = 0) -> None:
     """Write batches as a lone engine does, and a seal behind one of them."""
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device,
         submitter=InlineSubmitter(device),
         on_batch=lambda batch: None,

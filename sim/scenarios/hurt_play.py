@@ -16,7 +16,7 @@ from sim.scenarios import ScenarioFailed
 from sim.scenarios.cluster_play import STEP_S, STEPS_MAX, ClusterPlay
 
 if TYPE_CHECKING:
-    from fusee.io.wal.replica import GroupLog
+    from fusee.io.wal.replica import ReplicaLog
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
 
@@ -93,12 +93,12 @@ class HurtPlay(ClusterPlay):
         return hurt
 
 
-def log_of(process: ReplicaProcess) -> GroupLog:
+def log_of(process: ReplicaProcess) -> ReplicaLog:
     """Return the log of a replica."""
-    log: GroupLog = process.node._log.storage  # type: ignore[assignment]
+    log: ReplicaLog = process.node._log.storage  # type: ignore[assignment]
     return log
 
 
-def _has_unmade_mark(log: GroupLog, first_op: int) -> bool:
+def _has_unmade_mark(log: ReplicaLog, first_op: int) -> bool:
     batches = log.batches(first_op, log.head.op, 1 << 30)
     return any(batch.kind == BatchKind.CHECKPOINT_MARK for batch in batches)

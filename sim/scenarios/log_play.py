@@ -21,7 +21,7 @@ import msgspec
 from fusee.base.errors import EngineError
 from fusee.base.limits import KIB, UNIT_SIZE
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log import superblock as sb
 from fusee.log.batch import build_batch
 from fusee.log.segment import SegmentSizes
@@ -37,7 +37,7 @@ from sim.scenarios import ScenarioFailed
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.io.wal.standalone import Recovered
+    from fusee.io.wal.standalone import RecoveryReport
     from fusee.log.batch import Batch
 
     Done = Callable[[BaseException | None], None]
@@ -52,8 +52,8 @@ class LogPlay:
     def __init__(self) -> None:
         self.disk = Disk()
         self.device: MisreadDevice
-        self.log: FileLog
-        self.recovered: Recovered
+        self.log: StandaloneLog
+        self.recovered: RecoveryReport
         self.violations: list[str] = []
         self.refusal: EngineError | None = None
         """What the last opening said instead of opening."""
@@ -77,7 +77,7 @@ class LogPlay:
         found: list[Batch] = []
         self.refusal = None
         try:
-            self.recovered = FileLog.open(
+            self.recovered = StandaloneLog.open(
                 device,
                 submitter=self,
                 on_batch=found.append,

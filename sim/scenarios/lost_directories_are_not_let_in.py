@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.wire.hello import Purpose, Self, Welcome, answer, check_welcome, hello_of
+from fusee.wire.hello import LocalIdentity, Purpose, Welcome, answer, check_welcome, hello_of
 from sim.protocol.disk import GROUP, MemberDisk
 from sim.protocol.logged_disk import member_table
 from sim.scenarios.group_play import GroupPlay
@@ -20,7 +20,7 @@ class Introduced(GroupPlay):
 
     def __init__(self) -> None:
         self.selves = [
-            Self("orders", row.slot, row.incarnation, "", GROUP, 1, member_table(3))
+            LocalIdentity("orders", row.slot, row.incarnation, "", GROUP, 1, member_table(3))
             for row in member_table(3)
         ]
         super().__init__()

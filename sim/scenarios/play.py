@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import MEMORY_BYTES
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.log.segment import SegmentSizes
 from fusee.sdk.registry import Registry
 from fusee.testing.checkers.facts import Facts, batch_of, facts_of
@@ -240,7 +240,7 @@ class Play(Watcher):
         if process is None or not process.is_open:
             return
         for run in process.engine.life.core.table.all():
-            if isinstance(run, Run) and run.held is not None:
+            if isinstance(run, RunState) and run.held is not None:
                 self.ledger.blame(f"run {run.key} is held: {run.held.text.splitlines()[0]}")
 
 

@@ -28,13 +28,13 @@ from fusee.engine.commit_log import (
     Pressure,
     Stopped,
 )
-from fusee.engine.residency.timer_index import Dues
+from fusee.engine.residency.timer_index import TimerIndex
 from fusee.log.batch import build_batch
 from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Membership
 from fusee.runtime.config import EngineConfig
-from fusee.runtime.store_sync.startup import Stored
+from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.sdk.registry import Registry
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.scheduler import START_US
 from fusee.vr.tickets import Tickets
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import AtomicGroup
     from fusee.log.batch import Batch
     from fusee.node.admin.handover import OnAsked
-    from fusee.runtime.backends.roles import Member
+    from fusee.runtime.backends.roles import RoleController
     from fusee.runtime.backends.standalone import Wake
     from fusee.sdk.workflow import Workflow
 
@@ -217,7 +217,7 @@ class Seat:
             self._on_stop(self.stopped)
 
     @property
-    def member(self) -> Member:
+    def member(self) -> RoleController:
         """The engine's part in the group."""
         member = self.engine.life.member
         assert member is not None
@@ -331,8 +331,8 @@ class Group:
         seat = Seat(self, len(self.seats))
 
         def assemble(clock: Clock, wake: Wake) -> Assembly:
-            place = MemoryPlace()
-            stored = Stored(open_database(place, bytes(16), base_op=0), place, Dues())
+            place = MemoryLocation()
+            stored = OpenedStore(open_database(place, bytes(16), base_op=0), place, TimerIndex())
             fold = stored.recovery
             node: Any = seat
             membership = Membership(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from sim.scenarios.hurt_play import HurtPlay, log_of
 
 if TYPE_CHECKING:
-    from fusee.io.wal.replica import GroupLog
+    from fusee.io.wal.replica import ReplicaLog
     from sim.cluster.machine import Machine
 
 
@@ -35,7 +35,7 @@ def play(play: HurtPlay) -> None:
     play.tell(story())
 
 
-def _log(machine: Machine) -> GroupLog:
+def _log(machine: Machine) -> ReplicaLog:
     assert machine.process is not None
     return log_of(machine.process)
 

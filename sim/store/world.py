@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import STORE_QUEUE_BYTES_MAX
-from fusee.store.applier import Keeper
+from fusee.store.applier import BatchApplier
 from fusee.store.reader import Reader
 from fusee.store.validation import doubt, open_database
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.scheduler import Scheduler
 from fusee.testing.world.store_disk import StoreDisk
-from fusee.testing.world.threads import SimAside
+from fusee.testing.world.threads import SimBackgroundJob
 from sim.store.run_log import GROUP_ID, RunLog
 from sim.store.truth import leftovers, unfindable, untrue
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.fold import StoreState
     from fusee.log.batch import Batch
     from fusee.store.database import Database
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
     from fusee.testing.world.store_disk import ChooseImage
 
 APPLY_US = 2_000
@@ -59,7 +59,7 @@ class Countdown:
 class KeptStore:
     """One store, one log, one life after the other. `time` is in microseconds."""
 
-    disk: Place
+    disk: DatabaseLocation
 
     def __init__(self, queue_bytes_max: int) -> None:
         self._queue_bytes_max = queue_bytes_max
@@ -76,13 +76,13 @@ class KeptStore:
         self.scheduler = Scheduler()
         self._loop = HostLoop(self.scheduler, self._on_error, lambda: None)
         database = self._open_database(self.disk)
-        self.keeper = Keeper(
+        self.keeper = BatchApplier(
             database,
             Reader(self.disk.connect(), database.state, self.disk.condemn),
             loop=self._loop,
             wake=self._loop.call_soon_threadsafe,
             clock=self,
-            run_aside=lambda work, name: SimAside(self.scheduler, APPLY_US, work),
+            run_aside=lambda work, name: SimBackgroundJob(self.scheduler, APPLY_US, work),
             read=self._read,
             on_savepoint=self._let_go,
             at_mark=self._at_mark,
@@ -90,7 +90,7 @@ class KeptStore:
         self.keeper.queue_bytes_max = self._queue_bytes_max
         self.keeper.feed(self.log.batches[database.state.applied_op :])
 
-    def _open_database(self, place: Place) -> Database:
+    def _open_database(self, place: DatabaseLocation) -> Database:
         """Open a store that must go on where the log begins, or later."""
         try:
             database = open_database(place, GROUP_ID, base_op=self.base_op)

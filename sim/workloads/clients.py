@@ -20,7 +20,7 @@ from fusee.base.errors import (
     WorkflowFinished,
     WorkflowTerminated,
 )
-from fusee.engine.describe import RunInfo, RunRow, RunStatus
+from fusee.engine.describe import RunInfo, RunListRow, RunStatus
 from fusee.testing.checkers.chains import first_of, signal_of
 from fusee.testing.checkers.history import Past
 from fusee.testing.checkers.list_results import mislisted
@@ -267,10 +267,10 @@ class Client:
         ledger = self._ledger
         gone = set(ledger.deleted)
 
-        async def make(engine: Engine) -> list[RunRow]:
+        async def make(engine: Engine) -> list[RunListRow]:
             return [row async for row in engine.runs(f"id = '{workflow_id}'")]
 
-        def seen(rows: list[RunRow] | None, error: BaseException | None, past: Past) -> None:
+        def seen(rows: list[RunListRow] | None, error: BaseException | None, past: Past) -> None:
             if rows is None or self._may_be_gone(workflow_id, past):
                 return
             for text in mislisted(ledger.facts, past, workflow_id, rows):

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from fusee.admin.messages import AskInfo, Signalled, encode_message
-from fusee.admin.socket.client import Owner, OwnerLost
+from fusee.admin.socket.client import OwnerClient, OwnerLost
 from fusee.wire.frame import encode_parts
 
 
@@ -15,7 +15,7 @@ def test_an_answer_that_ends_at_any_byte_is_a_broken_connection():
     answer = b"".join(encode_parts(encode_message(Signalled()), part_bytes_max=4))
     for size in range(len(answer)):
         ours, theirs = socket.socketpair()
-        with theirs, Owner(ours, 300) as owner:
+        with theirs, OwnerClient(ours, 300) as owner:
             theirs.sendall(answer[:size])
             theirs.shutdown(socket.SHUT_WR)
             with pytest.raises(OwnerLost, match="the connection to the owner broke") as lost:

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from fusee.admin.plans.add_learners import CannotJoin, teach
 from fusee.admin.plans.grow import members_since, slots_of
 from fusee.admin.status.evaluate import judge
-from fusee.io.host.environment import Surroundings
-from fusee.node.admin.bootstrap import BlankNode, Naming
-from fusee.wire.admin_messages import AskStanding, Status
+from fusee.io.host.environment import Environment
+from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
+from fusee.wire.admin_messages import GetStatus, ReplicaCondition
 from tests.support.aio import in_loop
 from tests.support.ram_device import RamDevice
 from tests.support.standings import GROUP, blank, heard, standing, table
@@ -32,7 +32,7 @@ def test_new_replicas_get_the_next_slots_in_the_order_in_which_they_are_named(si
 
 
 def test_who_was_reserved_or_learns_already_keeps_its_slot():
-    learner = new(1, status=Status.LEARNER, group_id=GROUP, slot=2)
+    learner = new(1, status=ReplicaCondition.LEARNER, group_id=GROUP, slot=2)
     assert slots_of(group(1), [learner, new(2)]) == [2, 1]
     assert slots_of(group(1), [new(2), learner]) == [1, 2]
 
@@ -73,8 +73,10 @@ def test_members_that_no_growth_has_added_are_not_taken_for_one(slots, epoch):
 @in_loop
 async def test_a_blank_directory_learns_for_a_slot_that_nobody_had():
     device = RamDevice()
-    node = BlankNode(device, Naming("orders", "r2", "r2:7001", "1.0.3"), Surroundings())
-    said = await node.answer(AskStanding())
+    node = UninitializedNode(
+        device, ReplicaIdentity("orders", "r2", "r2:7001", "1.0.3"), Environment()
+    )
+    said = await node.answer(GetStatus())
     own = await teach(group(1), 2, said, node.answer)
     founded = await node.founded
     assert (own.slot, founded.own, founded.members) == (2, own, table(1))

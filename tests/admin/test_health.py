@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from fusee.admin.health.checks import (
     LAG_MS_MAX,
     PROBES,
-    Asked,
     Check,
+    ProbeOptions,
     Stage,
     Vitals,
     examine,
@@ -58,7 +58,7 @@ vitals_of = st.builds(
     lag_ms=ages,
 )
 probes = st.sampled_from(sorted(PROBES))
-ANY = Asked()
+ANY = ProbeOptions()
 
 
 def failing(probe: str, vitals: Vitals, **asked: object) -> set[str]:
@@ -198,9 +198,9 @@ def test_ready_means_heard_and_caught_up(vitals):
 def test_every_check_can_be_excluded(probe, vitals):
     wrong = failing(probe, vitals)
 
-    assert passes(probe, vitals, Asked(exclude=frozenset(wrong)))
+    assert passes(probe, vitals, ProbeOptions(exclude=frozenset(wrong)))
     for check in wrong:
-        assert not passes(probe, vitals, Asked(exclude=frozenset(wrong - {check})))
+        assert not passes(probe, vitals, ProbeOptions(exclude=frozenset(wrong - {check})))
 
 
 @given(vitals_of)

@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.health.http import BadHead, Request, read_head
+from fusee.admin.health.http import BadHead, HttpRequest, read_head
 
 
 def test_a_probe_is_read_with_or_without_headers():
-    assert read_head(b"GET /readyz HTTP/1.0\r\n\r\n") == Request(False, "readyz", "")
+    assert read_head(b"GET /readyz HTTP/1.0\r\n\r\n") == HttpRequest(False, "readyz", "")
     head = b"HEAD /backup?view=5&x HTTP/1.1\r\nHost: a:7003\r\nUser-Agent: kube-probe/1.31\r\n\r\n"
-    assert read_head(head) == Request(True, "backup", "view=5&x")
+    assert read_head(head) == HttpRequest(True, "backup", "view=5&x")
 
 
 @pytest.mark.parametrize(

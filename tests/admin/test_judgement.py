@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.admin.status.evaluate import judge
-from fusee.admin.status.group_view import Part, ReasonCode, State
-from fusee.admin.status.replies import Heard, Trouble, Unheard
-from fusee.wire.admin_messages import PeerStanding, Status
+from fusee.admin.status.group_view import ReasonCode, ReplicaRole, State
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition
 from tests.support.standings import blank, dead, heard, standing, table
 
 
@@ -40,21 +40,26 @@ def test_one_dead_replica_degrades_and_its_past_is_marked():
     assert codes(view) == [(ReasonCode.REPLICA_UNREACHABLE, "r0")]
     assert view.spare == 0
     gone = view.replicas[0]
-    assert (gone.role, gone.status, gone.view, gone.durable_op) == (Part.UNKNOWN, None, None, None)
+    assert (gone.role, gone.status, gone.view, gone.durable_op) == (
+        ReplicaRole.UNKNOWN,
+        None,
+        None,
+        None,
+    )
     assert gone.trouble == "connection_refused"
     assert gone.last_known is not None
     assert gone.last_known.view == 12
 
 
 def test_a_replica_that_was_set_back_is_named_by_those_that_it_has_told():
-    told = PeerStanding(0, fault="this directory is behind")
+    told = PeerReport(0, fault="this directory is behind")
     view = look(dead(0), heard(standing(1, view=13)), heard(standing(2, view=13, peers=(told,))))
     assert codes(view) == [(ReasonCode.REPLICA_SET_BACK, "r0")]
     assert (view.replicas[0].trouble, view.replicas[0].text) == ("set_back", told.fault)
 
 
 def test_who_learns_to_replace_a_member_is_not_yet_one():
-    learner = standing(0, status=Status.LEARNER, incarnation=b"another disk....")
+    learner = standing(0, status=ReplicaCondition.LEARNER, incarnation=b"another disk....")
     view = look(heard(learner), *(heard(standing(slot, view=13)) for slot in (1, 2)))
     assert view.state is State.DEGRADED
     assert codes(view) == [(ReasonCode.REPLICA_NOT_NORMAL, "r0")]
@@ -63,7 +68,7 @@ def test_who_learns_to_replace_a_member_is_not_yet_one():
 
 def test_a_table_that_only_the_replaced_know_comes_with_its_epoch_and_without_a_primary():
     members = (*table()[:2], table(life=1)[2])
-    replaced = standing(2, status=Status.BARRED, epoch=2, members=members)
+    replaced = standing(2, status=ReplicaCondition.BARRED, epoch=2, members=members)
     view = look(heard(standing(0)), heard(standing(1)), heard(replaced))
     assert (view.epoch, view.replicas[2].incarnation) == (2, members[2].incarnation)
     assert view.primary is None
@@ -75,8 +80,8 @@ def test_without_a_quorum_nobody_leads_and_the_last_primary_is_of_the_past():
         2,
         view=14,
         log_view=13,
-        status=Status.VIEW_CHANGE,
-        peers=(PeerStanding(0, heard_ms=134_000), PeerStanding(1, heard_ms=21_000)),
+        status=ReplicaCondition.VIEW_CHANGE,
+        peers=(PeerReport(0, heard_ms=134_000), PeerReport(1, heard_ms=21_000)),
     )
     view = look(dead(0), dead(1), heard(alone))
     assert view.state is State.UNAVAILABLE
@@ -92,7 +97,7 @@ def test_a_deposed_primary_that_has_not_noticed_is_not_shown_as_one():
     view = look(old, heard(standing(1, view=13)), heard(standing(2, view=13)))
     assert view.primary is not None
     assert view.primary.replica == "r1"
-    assert view.replicas[0].role is Part.NONE
+    assert view.replicas[0].role is ReplicaRole.NONE
     assert codes(view) == [(ReasonCode.REPLICA_IN_OTHER_VIEW, "r0")]
 
 
@@ -120,12 +125,12 @@ def test_blank_replicas_are_a_group_to_be_founded():
 def test_a_member_whose_directory_is_gone_is_blank_and_no_member():
     view = look(heard(standing(0)), heard(blank(1)), heard(standing(2)))
     assert codes(view) == [(ReasonCode.REPLICA_BLANK, "r1")]
-    assert (view.replicas[1].role, view.replicas[1].status) == (Part.NONE, "blank")
+    assert (view.replicas[1].role, view.replicas[1].status) == (ReplicaRole.NONE, "blank")
     assert view.answering == 2
 
 
 def test_an_address_that_is_no_member_s_does_not_change_the_verdict():
-    stale = Unheard("10.0.9.9:7001", Trouble.NO_ANSWER, "no answer", 1000)
+    stale = NoReply("10.0.9.9:7001", PollFailure.NO_ANSWER, "no answer", 1000)
     other = standing(
         0, group_id=bytes(16), members=table(life=9), incarnation=bytes([9] * 15 + [0])
     )
@@ -150,7 +155,7 @@ def test_nobody_who_answers_is_no_view_at_all():
 
 numbers = st.integers(0, 200)
 peers = st.builds(
-    PeerStanding,
+    PeerReport,
     slot=st.integers(0, 4),
     heard_ms=st.none() | numbers,
     durable_op=st.none() | numbers,
@@ -178,7 +183,7 @@ def answers(draw):
                 slot,
                 view=view,
                 size=size,
-                status=draw(st.sampled_from([*Status, "since_2_0"])),
+                status=draw(st.sampled_from([*ReplicaCondition, "since_2_0"])),
                 is_leading=draw(st.booleans()),
                 is_abdicated=draw(st.booleans()),
                 is_repairing=draw(st.booleans()),
@@ -194,34 +199,34 @@ def answers(draw):
 def test_laws_of_every_verdict(asked):
     view = judge(asked)
     if view is None:
-        assert not any(isinstance(one, Heard) for one in asked)
+        assert not any(isinstance(one, Reply) for one in asked)
         return
-    said = {one.standing.name: one.standing for one in asked if isinstance(one, Heard)}
-    primaries = [replica for replica in view.replicas if replica.role is Part.PRIMARY]
+    said = {one.standing.name: one.standing for one in asked if isinstance(one, Reply)}
+    primaries = [replica for replica in view.replicas if replica.role is ReplicaRole.PRIMARY]
     assert len(primaries) == (view.primary is not None)
     assert (view.state is State.UNAVAILABLE) == (view.primary is None)
     assert (view.state is State.HEALTHY) == (not view.reasons)
     for replica in view.replicas:
         if not replica.is_reachable:  # Nothing of the past is shown as of now.
-            assert replica.role is Part.UNKNOWN
+            assert replica.role is ReplicaRole.UNKNOWN
             assert (replica.view, replica.durable_op, replica.commit_op) == (None, None, None)
             assert replica.lag_ops is None
             assert replica.trouble
             assert replica.text
-        if replica.role is Part.BACKUP:
+        if replica.role is ReplicaRole.BACKUP:
             assert replica.lag_ops is not None
             assert replica.lag_ops >= 0
     for primary in primaries:
         with_it = [
             one
             for one in said.values()
-            if one.members and one.status == Status.NORMAL and one.view == primary.view
+            if one.members and one.status == ReplicaCondition.NORMAL and one.view == primary.view
         ]
         assert said[primary.name].is_leading
         assert len(with_it) >= view.quorum
     if view.state is State.HEALTHY:
         assert len(said) == len(view.replicas) == len(asked)
-        assert {one.status for one in said.values()} == {Status.NORMAL}
+        assert {one.status for one in said.values()} == {ReplicaCondition.NORMAL}
         assert len({one.view for one in said.values()}) == 1
 
 
@@ -245,7 +250,7 @@ def test_a_replica_that_falls_silent_never_makes_a_group_look_better(asked, whic
     order = [State.HEALTHY, State.DEGRADED, State.UNAVAILABLE]
     lost = asked[which % len(asked)]
     silent = [
-        Unheard(one.address, Trouble.NO_ANSWER, "no answer", 1000) if one is lost else one
+        NoReply(one.address, PollFailure.NO_ANSWER, "no answer", 1000) if one is lost else one
         for one in asked
     ]
     before, after = judge(asked), judge(silent)

@@ -35,11 +35,11 @@ from fusee.admin.messages import (
 )
 from fusee.base import errors
 from fusee.engine.commands.delete import Deleted
-from fusee.engine.describe import JournalEntry, PendingOperation, RunInfo, RunRow, RunStatus
-from fusee.engine.list_types import RunCount, Wanted
+from fusee.engine.describe import JournalEntry, PendingOperation, RunInfo, RunListRow, RunStatus
+from fusee.engine.list_types import ListRequest, RunCount
 from fusee.engine.tree import Branch, RunTree
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.wire.frame import BadFrame, FrameFault
+from fusee.wire.frame import BadFrame, WireFrameFault
 
 AT = datetime(2026, 6, 2, 14, 22, 9, tzinfo=UTC)
 PENDING = [PendingOperation(1, "step", "s", 2)]
@@ -48,7 +48,7 @@ ENTRY = JournalEntry(1, "step", "s", "{}", None, "scheduled", False, AT, None, 2
 TAGS = {"Tags": Attribute(AttributeKind.LIST, ("a", "b"))}
 REQUESTS = [
     AskInfo(),
-    AskRuns(Wanted("held IS NULL", 3, "cursor")),
+    AskRuns(ListRequest("held IS NULL", 3, "cursor")),
     AskCount("GROUP BY held"),
     AskRun("a/b", 2),
     SendSignal("a", "go", b"true", "id-1"),
@@ -58,7 +58,7 @@ REQUESTS = [
 ]
 ANSWERS = [
     OwnerInfo(1, "0.1", ["w@1"], 2, 1, {"not a frame": 3}),
-    Runs([RunRow("a", 1, "w", "1", RunStatus.FAILED, None, AT, AT, TAGS)], "cursor"),
+    Runs([RunListRow("a", 1, "w", "1", RunStatus.FAILED, None, AT, AT, TAGS)], "cursor"),
     Counted(RunCount(3, {None: 1, "no-code": 2})),
     Shown(INFO, [ENTRY]),
     Signalled(True),
@@ -81,7 +81,7 @@ def test_an_answer_comes_out_as_it_went_in(answer):
 
 @pytest.mark.parametrize("request_", [DeleteRun("a", 2**63), SendSignal("a", "go", b"", "i", 0)])
 def test_an_ordinal_that_no_run_can_have_does_not_reach_the_engine(request_):
-    assert fault_of(decode_request, encode_message(request_)) is FrameFault.BAD_BODY
+    assert fault_of(decode_request, encode_message(request_)) is WireFrameFault.BAD_BODY
 
 
 def fault_of(decode, data):
@@ -96,7 +96,7 @@ def fault_of(decode, data):
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_are_a_message_or_a_bad_body(data):
     for decode in (decode_request, decode_answer):
-        assert fault_of(decode, data) in (None, FrameFault.BAD_BODY)
+        assert fault_of(decode, data) in (None, WireFrameFault.BAD_BODY)
 
 
 @given(st.sampled_from([*REQUESTS, *ANSWERS]), st.integers(0, 7), st.integers(0, 10_000))
@@ -105,7 +105,7 @@ def test_flipped_and_cut_messages_are_a_message_or_a_bad_body(message, bit, plac
     data[place % len(data)] ^= 1 << bit
     for damaged in (bytes(data), bytes(data[: place % len(data)])):
         for decode in (decode_request, decode_answer):
-            assert fault_of(decode, damaged) in (None, FrameFault.BAD_BODY)
+            assert fault_of(decode, damaged) in (None, WireFrameFault.BAD_BODY)
 
 
 def test_deep_nesting_is_refused_without_running_out_of_stack():

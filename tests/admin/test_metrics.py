@@ -14,7 +14,7 @@ from msgspec.structs import fields, replace
 from fusee.admin.health.checks import Stage, Vitals
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
-from fusee.admin.status.group_view import GroupView, Part, ReasonCode, ReplicaView
+from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
 from tests.admin.scrapes import knowing_everything, scrape
 from tests.admin.test_health import vitals_of
 from tests.node.groups import Group
@@ -141,7 +141,7 @@ def test_metrics_and_cluster_status_agree(befall):
     assert leader.get("fusee_quorum_margin_replicas") == view.spare
     assert leader.get("fusee_view_begun_timestamp_seconds") == view.primary.since_us / 1e6
     for replica, own in zip(view.replicas, scrapes, strict=True):
-        assert own.get("fusee_replica_is_primary") == (replica.role is Part.PRIMARY)
+        assert own.get("fusee_replica_is_primary") == (replica.role is ReplicaRole.PRIMARY)
         assert own.words("fusee_replica_status", "status") == {replica.status}
         said_of_it = leader.words("fusee_peer_flag", "flag", peer=replica.name)
         assert own.words("fusee_replica_flag", "flag") | said_of_it == set(replica.flags)

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.admin.plans.recover import CannotRecover, look_ahead
-from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.io.wal.read_only import read_remains
 from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
-from fusee.wire.admin_messages import Status
+from fusee.wire.admin_messages import ReplicaCondition
 from tests.support.logs import GROUP, filled
 from tests.support.members import MEMBERS, MemberLog, chain, id_of, member_device
 from tests.support.standings import heard, standing
@@ -37,18 +37,18 @@ def told(log, start_op: int = 9, epoch: int = 2):
     return log
 
 
-def silent(slot: int, trouble: Trouble = Trouble.CONNECTION_REFUSED) -> Unheard:
-    return Unheard(MEMBERS[slot].address, trouble, f"{MEMBERS[slot].address}: {trouble}", 3)
+def silent(slot: int, trouble: PollFailure = PollFailure.CONNECTION_REFUSED) -> NoReply:
+    return NoReply(MEMBERS[slot].address, trouble, f"{MEMBERS[slot].address}: {trouble}", 3)
 
 
-def running(slot: int, *, view: int = 2, op: int = 9, **changes) -> Heard:
+def running(slot: int, *, view: int = 2, op: int = 9, **changes) -> Reply:
     said = standing(slot, view=view, op=op)
     own = {"incarnation": MEMBERS[slot].incarnation, "address": MEMBERS[slot].address}
     return heard(replace(said, group_id=GROUP, members=MEMBERS, **own, **changes))
 
 
 def test_what_is_kept_and_what_is_not_is_said_before():
-    found = look_ahead({"here": left(1)}, [silent(0), silent(2, Trouble.NO_ANSWER)])
+    found = look_ahead({"here": left(1)}, [silent(0), silent(2, PollFailure.NO_ANSWER)])
     assert (found.best, found.last_op, found.last_us) == ("here", 9, 9_000)
     assert (found.commit_op, found.commit_us) == (8, 8_000)
     assert found.missing == ("m0: m0:7001: connection_refused", "m2: m2:7001: no_answer")
@@ -124,16 +124,16 @@ def test_the_newest_table_says_who_is_a_member_whichever_log_goes_on():
 
 
 def test_who_cannot_help_does_not_count_unless_its_log_is_newer():
-    barred = running(2, status=Status.BARRED)
+    barred = running(2, status=ReplicaCondition.BARRED)
     assert look_ahead({"here": left(1)}, [barred]).missing == (
         "m2: it answers, and stays in the old group: stop it",
     )
-    newer = running(2, view=3, op=4, status=Status.STOPPED)
+    newer = running(2, view=3, op=4, status=ReplicaCondition.STOPPED)
     with pytest.raises(CannotRecover, match=r"r2 runs, and its log is newer \(view 3, op 4\)"):
         look_ahead({"here": left(1)}, [newer])
 
 
-@pytest.mark.parametrize("trouble", [Trouble.NOT_AUTHORISED, Trouble.HUNG_UP])
+@pytest.mark.parametrize("trouble", [PollFailure.NOT_AUTHORISED, PollFailure.HUNG_UP])
 def test_a_member_that_may_be_there_must_be_asked(trouble):
     with pytest.raises(CannotRecover, match="may be there, and cannot be asked"):
         look_ahead({"here": left(1)}, [silent(2, trouble)])

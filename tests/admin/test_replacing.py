@@ -5,23 +5,23 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.plans.add_learners import CannotJoin, NotInTime, epoch_of, teach
+from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of, teach
 from fusee.admin.plans.replace import check_old
 from fusee.admin.status.evaluate import judge
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Role
-from fusee.node.admin.bootstrap import BlankNode, Naming
+from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import (
-    AskStanding,
-    Begun,
-    Founded,
-    Learn,
-    No,
+    BecomeLearner,
+    GetStatus,
+    GroupCreated,
+    OperationStarted,
     Replaced,
+    ReplicaCondition,
+    RequestRefusal,
     Reserve,
     Reserved,
-    Status,
 )
 from tests.support.aio import in_loop
 from tests.support.ram_device import RamDevice
@@ -37,7 +37,7 @@ def without(slot):
 
 
 def learner(slot, **changes):
-    said = replace(blank(slot), status=Status.LEARNER, group_id=GROUP, slot=slot)
+    said = replace(blank(slot), status=ReplicaCondition.LEARNER, group_id=GROUP, slot=slot)
     return replace(said, **changes)
 
 
@@ -93,22 +93,24 @@ def test_the_only_replica_is_not_replaced_for_nobody_else_has_its_log():
 
 def test_what_another_look_may_answer_is_no_refusal():
     assert epoch_of(Replaced(4)) == 4
-    assert epoch_of(No("not_leading", "it does not lead")) is None
-    assert epoch_of(No("other_epoch", "look again")) is None
-    for answer in (No("changing", "others are on their way"), Begun()):
+    assert epoch_of(RequestRefusal("not_leading", "it does not lead")) is None
+    assert epoch_of(RequestRefusal("other_epoch", "look again")) is None
+    for answer in (RequestRefusal("changing", "others are on their way"), OperationStarted()):
         with pytest.raises(CannotJoin):
             epoch_of(answer)
-    with pytest.raises(NotInTime, match="r1 does not answer"):
-        epoch_of(No("not_near", "r1 does not answer"))
+    with pytest.raises(JoinTimeout, match="r1 does not answer"):
+        epoch_of(RequestRefusal("not_near", "r1 does not answer"))
 
 
 @in_loop
 async def test_a_blank_directory_becomes_that_of_a_learner():
     device = RamDevice()
-    node = BlankNode(device, Naming("orders", "r1", "elsewhere:7001", "1.0.3"), Surroundings())
+    node = UninitializedNode(
+        device, ReplicaIdentity("orders", "r1", "elsewhere:7001", "1.0.3"), Environment()
+    )
     view, old = without(1)
 
-    own = await teach(view, old.slot, await node.answer(AskStanding()), node.answer)
+    own = await teach(view, old.slot, await node.answer(GetStatus()), node.answer)
 
     loaded = load_superblock(device)
     assert loaded is not None
@@ -122,21 +124,23 @@ async def test_a_blank_directory_becomes_that_of_a_learner():
 @in_loop
 async def test_a_blank_directory_learns_only_as_what_it_is_reserved_for():
     device = RamDevice()
-    node = BlankNode(device, Naming("orders", "r1", "r1:7001", "1.0.3"), Surroundings())
+    node = UninitializedNode(
+        device, ReplicaIdentity("orders", "r1", "r1:7001", "1.0.3"), Environment()
+    )
     own = table(life=1)[1]
-    assert await refusal(node, Learn(GROUP, 1, table(), own)) == "not_reserved"
+    assert await refusal(node, BecomeLearner(GROUP, 1, table(), own)) == "not_reserved"
     reserved = await node.answer(Reserve(GROUP, 1))
     assert isinstance(reserved, Reserved)
     own = replace(own, incarnation=reserved.incarnation)
-    assert await refusal(node, Learn(b"another group!!!", 1, table(), own)) == "reserved"
-    assert await refusal(node, Learn(GROUP, 1, table(), replace(own, slot=2))) == "reserved"
-    assert await refusal(node, Learn(GROUP, 1, table(), table(life=1)[1])) == "bad_table"
-    assert await refusal(node, Learn(GROUP, 1, table()[:2], own)) == "bad_table"
+    assert await refusal(node, BecomeLearner(b"another group!!!", 1, table(), own)) == "reserved"
+    assert await refusal(node, BecomeLearner(GROUP, 1, table(), replace(own, slot=2))) == "reserved"
+    assert await refusal(node, BecomeLearner(GROUP, 1, table(), table(life=1)[1])) == "bad_table"
+    assert await refusal(node, BecomeLearner(GROUP, 1, table()[:2], own)) == "bad_table"
     assert load_superblock(device) is None
-    assert await node.answer(Learn(GROUP, 1, table(), own)) == Founded()
+    assert await node.answer(BecomeLearner(GROUP, 1, table(), own)) == GroupCreated()
 
 
 async def refusal(node, question):
     answer = await node.answer(question)
-    assert isinstance(answer, No)
+    assert isinstance(answer, RequestRefusal)
     return answer.reason

@@ -33,17 +33,17 @@ from fusee.admin.messages import (
     encode_message,
 )
 from fusee.admin.socket.address import owner_address
-from fusee.admin.socket.client import NoOwner, Owner, OwnerLost
+from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.base.errors import EngineStopped
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
-from fusee.engine.list_types import RunCount, Wanted
-from fusee.wire.frame import FrameKind, encode_frame
+from fusee.engine.list_types import ListRequest, RunCount
+from fusee.wire.frame import WireFrameKind, encode_frame
 from tests.support import dev_shop as shop
 from tests.support.owners import live, strange
 
 
 def ask(directory, request, timeout_s=20.0):
-    with Owner.connect(directory, timeout_s) as owner:
+    with OwnerClient.connect(directory, timeout_s) as owner:
         return owner.ask(request)
 
 
@@ -79,7 +79,7 @@ def test_the_owner_answers_every_request(tmp_path):
         assert (info.pid, info.open_runs, info.held_runs) == (os.getpid(), 1, 0)
         assert info.workflows == ["checkout@1", "failing@1", "slow@1"]
 
-        runs = ask(tmp_path, AskRuns(Wanted("status = 'running'", 5)))
+        runs = ask(tmp_path, AskRuns(ListRequest("status = 'running'", 5)))
         assert isinstance(runs, Runs)
         assert [row.id for row in runs.rows] == ["order/1"]
         assert ask(tmp_path, AskCount("status = 'failed'")) == Counted(RunCount(0))
@@ -167,9 +167,9 @@ def test_an_engine_in_memory_has_no_socket():
         (b"fz\x07\x01\0\0\0\0", "another version"),
         (b"fz\x01\x63\0\0\0\0", "unknown kind"),
         (b"fz\x01\x01\xff\xff\xff\xff", "too large"),
-        (encode_frame(FrameKind.LAST, b""), "unexpected kind"),
-        (encode_frame(FrameKind.REQUEST, b"\xc1"), "bad body"),
-        (encode_frame(FrameKind.REQUEST, b"12345678")[:-1], "cut off"),
+        (encode_frame(WireFrameKind.LAST, b""), "unexpected kind"),
+        (encode_frame(WireFrameKind.REQUEST, b"\xc1"), "bad body"),
+        (encode_frame(WireFrameKind.REQUEST, b"12345678")[:-1], "cut off"),
     ],
 )
 def test_foreign_bytes_are_refused_by_name_counted_and_logged_once(tmp_path, data, reason, caplog):
@@ -189,7 +189,7 @@ def test_foreign_bytes_are_refused_by_name_counted_and_logged_once(tmp_path, dat
 
 def test_garbage_never_disturbs_the_engine(tmp_path):
     chance = random.Random(7)
-    good = encode_frame(FrameKind.REQUEST, encode_message(AskInfo()))
+    good = encode_frame(WireFrameKind.REQUEST, encode_message(AskInfo()))
 
     def disturb(_):
         data = bytearray(good * 3)
@@ -224,7 +224,7 @@ def test_thirty_clients_at_once_are_all_answered(tmp_path):
 
         def client(number):
             together.wait(300)
-            with Owner.connect(tmp_path, 300) as mine:
+            with OwnerClient.connect(tmp_path, 300) as mine:
                 return [
                     mine.ask(SendSignal("order-1", "note", b"1", f"{number}-{n}")) for n in range(5)
                 ]
@@ -239,12 +239,12 @@ def test_thirty_clients_at_once_are_all_answered(tmp_path):
 
 def test_more_connections_than_it_takes_wait_for_their_turn(tmp_path):
     with live(tmp_path):
-        idle = [Owner.connect(tmp_path, 300) for _ in range(ADMIN_CONNECTIONS_MAX)]
+        idle = [OwnerClient.connect(tmp_path, 300) for _ in range(ADMIN_CONNECTIONS_MAX)]
         for owner in idle:
             assert isinstance(owner.ask(AskInfo()), OwnerInfo)
 
         with (
-            Owner.connect(tmp_path, 0.2) as late,
+            OwnerClient.connect(tmp_path, 0.2) as late,
             pytest.raises(OwnerLost, match="did not answer within"),
         ):
             late.ask(AskInfo())

@@ -5,13 +5,13 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.health.apply_lag import MS, Trail
+from fusee.admin.health.apply_lag import MS, ApplyLagTracker
 
 S = 1000 * MS
 
 
 def test_a_lag_is_as_old_as_the_oldest_commit_that_is_missing():
-    trail = Trail()
+    trail = ApplyLagTracker()
     assert trail.look(90, 90, 0) == 0
     assert trail.look(90, 95, 1 * S) == 0
     assert trail.look(90, 99, 2 * S) == 1000
@@ -20,14 +20,14 @@ def test_a_lag_is_as_old_as_the_oldest_commit_that_is_missing():
 
 
 def test_the_first_work_after_an_hour_is_no_lag_of_an_hour():
-    trail = Trail()
+    trail = ApplyLagTracker()
     trail.look(90, 90, 0)
 
     assert trail.look(90, 91, 3600 * S) == 0
 
 
 def test_who_comes_back_has_no_lag_before_it_has_caught_up_once():
-    trail = Trail()
+    trail = ApplyLagTracker()
     assert trail.look(10, None, 0) is None
     assert trail.look(10, 500, 1 * S) is None
     assert trail.look(499, 900, 2 * S) is None
@@ -41,7 +41,7 @@ steps = st.lists(
 
 @given(steps)
 def test_a_lag_is_never_too_long_and_short_by_one_pause_at_most(steps):
-    trail = Trail()
+    trail = ApplyLagTracker()
     committed_at: list[int] = []  # The moment of each op, from 1 on.
     taken_op = now_ms = looked_ms = pause_ms = 0
     has_caught_up = False

@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any
 
 from fusee import Cluster, Engine
 from fusee.io.disk.submitter import Submitter
-from fusee.io.host.environment import Surroundings, run_here
+from fusee.io.host.environment import Environment, run_here
 from fusee.io.wal.files import read_superblock
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import MemberLog
+from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
-from fusee.runtime.backends.replicated import Space, checked_self, open_node, take_seat
+from fusee.runtime.backends.replicated import DiskSpace, checked_self, open_node, take_seat
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.stores import StoreFiles
@@ -99,19 +99,17 @@ class LoopNode(NodeThread):
 
 def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopNode]) -> Engine:
     """Return an engine that is put together as `assemble_member` does it."""
-    around = Surroundings(
-        clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None
-    )
+    around = Environment(clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None)
 
     async def assemble(_: Clock, wake: Wake) -> Assembly:
-        device, space = TimedDevice(path, clock), Space(wake)
+        device, space = TimedDevice(path, clock), DiskSpace(wake)
         superblock = read_superblock(device)
         me, store = (
             checked_self(superblock, cluster),
             ReplicaStore(StoreFiles(path), superblock, wake),
         )
         open_log = partial(
-            MemberLog,
+            ReplicaLogDriver,
             device,
             around,
             on_space=space.tell,

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.wire.admin_messages import Begun, Opinion, PeerStanding, Status, Undecided
+from fusee.wire.admin_messages import (
+    BlockingBatch,
+    MemberBatchState,
+    OperationStarted,
+    PeerReport,
+    ReplicaCondition,
+)
 from tests.support.desks import staged
 
 DROP = ("cluster", "decide", "--drop-op", 9, "--accept-data-loss")
@@ -22,18 +28,20 @@ DROP = ("cluster", "decide", "--drop-op", 9, "--accept-data-loss")
 def test_a_batch_is_called_dropped_only_if_nobody_can_have_brought_it(
     fusee, silent_one, op, is_dropped, is_warned_of
 ):
-    found = Undecided(9, b"h" * 16, (Opinion(0, "damaged"), Opinion(1, "damaged")))
-    with staged(op=op, status=Status.VIEW_CHANGE, is_leading=False, peers=()) as group:
+    found = BlockingBatch(
+        9, b"h" * 16, (MemberBatchState(0, "damaged"), MemberBatchState(1, "damaged"))
+    )
+    with staged(op=op, status=ReplicaCondition.VIEW_CHANGE, is_leading=False, peers=()) as group:
         group.change([0], undecided=found)
-        group.change([2], status=Status.STOPPED)
+        group.change([2], status=ReplicaCondition.STOPPED)
         if silent_one != "follows":
             group.kill(2)
 
         def answer(slot, question):
-            group.change(range(3), status=Status.NORMAL, undecided=None)
+            group.change(range(3), status=ReplicaCondition.NORMAL, undecided=None)
             heard_ms = 0 if silent_one == "is heard by the others" else None
-            group.change([0], is_leading=True, peers=(PeerStanding(2, heard_ms=heard_ms),))
-            return Begun()
+            group.change([0], is_leading=True, peers=(PeerReport(2, heard_ms=heard_ms),))
+            return OperationStarted()
 
         group.on_question = answer
         result = fusee(*DROP, "--seed", group.addresses[0])

@@ -9,14 +9,14 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.wire.admin_messages import (
-    Begun,
-    CutOff,
     Drain,
     HandOver,
+    InterruptedStep,
     LeaveView,
-    No,
-    PeerStanding,
-    Status,
+    OperationStarted,
+    PeerReport,
+    ReplicaCondition,
+    RequestRefusal,
 )
 from tests.support.desks import staged
 from tests.support.standings import GROUP
@@ -30,9 +30,11 @@ def begin_view(group, view, *, op=100):
     """Let the replicas that are up be in a later view, as they are after a handover."""
     leader = view % 3
     acked = tuple(
-        PeerStanding(slot, is_connected=True, durable_op=op) for slot in range(3) if slot != leader
+        PeerReport(slot, is_connected=True, durable_op=op) for slot in range(3) if slot != leader
     )
-    group.change(range(3), view=view, log_view=view, is_leading=False, status=Status.NORMAL)
+    group.change(
+        range(3), view=view, log_view=view, is_leading=False, status=ReplicaCondition.NORMAL
+    )
     group.change([leader], is_leading=True, peers=acked)
 
 
@@ -42,12 +44,12 @@ def handing_over(group, *, to_view=None, cut_off=()):
     def answer(slot, question):
         if isinstance(question, Drain):
             group.change([slot], is_drained=question.is_drained)
-            return Begun()
+            return OperationStarted()
         assert isinstance(question, HandOver)
         assert (slot, question.group_id) == (0, GROUP)
         ahead = (question.to - question.view) % 3
         begin_view(group, to_view or question.view + ahead)
-        return Begun(cut_off)
+        return OperationStarted(cut_off)
 
     return answer
 
@@ -63,7 +65,7 @@ def test_a_planned_failover_is_done_when_a_quorum_has_everything(fusee):
 
 
 def test_functions_that_were_cut_off_are_named_by_run_and_step(fusee):
-    cut_off = (CutOff("order-1/1", "charge"),)
+    cut_off = (InterruptedStep("order-1/1", "charge"),)
     told = []
     for options in (["-o", "json"], ["--grace", "0.5"]):
         with staged() as group:
@@ -77,7 +79,7 @@ def test_functions_that_were_cut_off_are_named_by_run_and_step(fusee):
 
 def test_the_replica_that_is_least_behind_is_the_default(fusee):
     with staged() as group:
-        lags = (PeerStanding(1, durable_op=90, lag_ops=10), PeerStanding(2, durable_op=100))
+        lags = (PeerReport(1, durable_op=90, lag_ops=10), PeerReport(2, durable_op=100))
         group.change([0], peers=lags)
         group.on_question = handing_over(group)
         result = run(fusee, group, "cluster", "failover", "--yes", "-o", "json")
@@ -90,7 +92,7 @@ def test_a_new_primary_without_a_quorum_for_the_old_log_is_not_done(fusee):
 
         def answer(slot, question):
             begin_view(group, 14, op=99)
-            return Begun()
+            return OperationStarted()
 
         group.on_question = answer
         result = run(fusee, group, "cluster", "failover", "--yes", "--timeout", "0.1")
@@ -123,7 +125,9 @@ def test_a_refusal_names_every_candidate_with_its_reason(fusee):
 
 def test_a_primary_that_refuses_has_changed_nothing(fusee):
     with staged() as group:
-        group.on_question = lambda slot, question: No("other_view", "r0 is in view 13 by now")
+        group.on_question = lambda slot, question: RequestRefusal(
+            "other_view", "r0 is in view 13 by now"
+        )
         result = run(fusee, group, "cluster", "failover", "--yes")
     assert result.exit_code == 5
     assert "refused: r0 is in view 13 by now" in result.stderr
@@ -157,7 +161,7 @@ def test_unplanned_has_the_others_suspect_a_silent_primary(fusee):
             suspecting.add(slot)
             if len(suspecting) == 2:
                 begin_view(group, 13)
-            return Begun()
+            return OperationStarted()
 
         group.on_question = answer
         group.kill(0)
@@ -250,7 +254,7 @@ def test_a_drain_that_is_refused_has_changed_nothing(fusee):
         drain = handing_over(group)
 
         def answer(slot, question):
-            refusal = No("other_view", "r0 is in view 13 by now")
+            refusal = RequestRefusal("other_view", "r0 is in view 13 by now")
             return refusal if isinstance(question, HandOver) else drain(slot, question)
 
         group.on_question = answer
@@ -288,7 +292,7 @@ def test_who_has_handed_over_may_be_stopped_only_once_the_others_follow(fusee, f
         def lagging(slot, question):
             if slot == 2 and late:
                 late.pop()
-                return replace(group.standings[2], status=Status.VIEW_CHANGE)
+                return replace(group.standings[2], status=ReplicaCondition.VIEW_CHANGE)
             return say(slot, question)
 
         group.on_question, group.say = answer, lagging
@@ -300,7 +304,9 @@ def test_who_has_handed_over_may_be_stopped_only_once_the_others_follow(fusee, f
 
 
 def test_a_view_change_that_is_under_way_can_be_followed_as_it_is_said(fusee):
-    with staged(view=13, log_view=12, status=Status.VIEW_CHANGE, is_leading=False) as group:
+    with staged(
+        view=13, log_view=12, status=ReplicaCondition.VIEW_CHANGE, is_leading=False
+    ) as group:
         result = run(fusee, group, "cluster", "failover", "--unplanned", "--timeout", "0.01")
     assert result.exit_code == 6
     assert result.stderr.endswith("fusee cluster failover --follow 12\n")
@@ -317,7 +323,7 @@ def test_drain_is_refused_where_the_group_would_stop(fusee):
 def test_node_status_is_of_one_replica(fusee):
     with staged() as group:
         sound = run(fusee, group, "node", "status", "--replica", "r1", "-o", "json")
-        group.change([1], status=Status.VIEW_CHANGE)
+        group.change([1], status=ReplicaCondition.VIEW_CHANGE)
         other = run(fusee, group, "node", "status", "--replica", "r1")
         nobody = run(fusee, group, "node", "status")
     assert (sound.exit_code, json.loads(sound.stdout)["role"]) == (0, "backup")

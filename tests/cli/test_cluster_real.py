@@ -15,7 +15,7 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.submitter import Submitter
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.clock import SystemClock
-from fusee.io.wal.replica_open import open_member
+from fusee.io.wal.replica_open import open_replica_log
 from tests.support import dev_shop as shop
 from tests.support.children import ROOT, environment
 from tests.support.owners import live
@@ -219,7 +219,7 @@ def lines_in(path):
     """Return what the log of a member holds, read from its files."""
     device = FileDevice(path, candidate_methods()[-1], 100_000)
     submitter = Submitter(device, lambda call: None, SystemClock())
-    log = open_member(device, submitter=submitter).log
+    log = open_replica_log(device, submitter=submitter).log
     batches = log.batches(1, log.head.op, 1 << 30)
     submitter.close()
     device.close()

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.cli.cluster.learners import AGAIN_S
-from fusee.wire.admin_messages import No, Replace, Replaced, Status
+from fusee.wire.admin_messages import Replace, Replaced, ReplicaCondition, RequestRefusal
 from tests.support.desks import staged
 from tests.support.standings import GROUP, blank
 
@@ -45,7 +45,7 @@ def learning(group, slot):
     """Let a learner answer at the address of a member; return how the member stood."""
     member = group.standings[slot]
     own = {"group_id": GROUP, "incarnation": b"the learner's..."}
-    group.standings[slot] = replace(blank(slot), status=Status.LEARNER, slot=slot, **own)
+    group.standings[slot] = replace(blank(slot), status=ReplicaCondition.LEARNER, slot=slot, **own)
     return member
 
 
@@ -62,7 +62,7 @@ def test_who_has_the_place_at_the_second_attempt_keeps_it(fusee, is_replaced, te
             group.standings[2] = member
             if is_replaced:
                 put(group, 2, incarnation=b"another disk....")
-            return No("other_epoch" if is_replaced else "not_leading", "look again")
+            return RequestRefusal("other_epoch" if is_replaced else "not_leading", "look again")
 
         group.on_question = answer
         result = run(fusee, group, "r2", group.addresses[2], *["--yes"] * is_replaced)

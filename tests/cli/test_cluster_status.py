@@ -8,7 +8,7 @@ import signal
 import pytest
 from msgspec.structs import replace
 
-from fusee.wire.admin_messages import History, PeerStanding, ViewBegun
+from fusee.wire.admin_messages import PeerReport, ViewBegun, ViewHistoryReply
 from tests.support.desks import staged
 from tests.support.standings import NOW_US, table
 
@@ -84,7 +84,7 @@ def test_a_reservation_that_init_would_refuse_is_a_lost_directory(fusee):
 
 def test_without_a_quorum_nothing_of_the_past_is_shown_as_now_and_it_exits_4(fusee):
     with staged(view=14, log_view=13) as group:
-        heard = (PeerStanding(0, heard_ms=134_000), PeerStanding(1, heard_ms=21_000))
+        heard = (PeerReport(0, heard_ms=134_000), PeerReport(1, heard_ms=21_000))
         group.change([2], status="view_change", is_leading=False, peers=heard)
         group.kill(0, 1)
         result = ask(fusee, group, "status", slot=2)
@@ -173,7 +173,7 @@ def test_history_is_put_together_from_what_each_remembers(fusee):
         2: (ViewBegun(13, 1, NOW_US + 98, "handover", 9, by="anna@bastion"),),
     }
     with staged() as group:
-        group.on_question = lambda slot, question: History(told[slot])
+        group.on_question = lambda slot, question: ViewHistoryReply(told[slot])
         result = ask(fusee, group, "history", "-o", "json")
     changes = json.loads(result.stdout)
     assert [(one["from"], one["to"], one["view"], one["reason"]) for one in changes] == [
@@ -277,7 +277,7 @@ def test_a_group_of_one_is_told_how_to_grow(fusee):
 def test_a_group_that_grows_says_whom_it_waits_for_and_what_goes_on_with_it(fusee):
     new = table(3)[1:]
     with staged(1) as group:
-        group.change([0], coming=new, learners=(PeerStanding(1, lag_ops=1203), PeerStanding(2)))
+        group.change([0], coming=new, learners=(PeerReport(1, lag_ops=1203), PeerReport(2)))
         result = ask(fusee, group, "status", slot=0)
         assert result.exit_code == 0
         assert f"r1 at {new[0].address} is to be a member: 1,203 batches behind\n" in result.stdout
@@ -307,7 +307,7 @@ def test_refused_connections_are_shown_by_reason_and_are_no_fault(fusee):
 
 def test_wide_adds_the_lag_in_ops_and_bytes_and_how_long_replicas_wait(fusee):
     with staged(silence_ms=150, quorum_ms=100) as group:
-        group.change([0], peers=(PeerStanding(1, lag_ops=2, lag_bytes=8_192, lag_ms=4),))
+        group.change([0], peers=(PeerReport(1, lag_ops=2, lag_bytes=8_192, lag_ms=4),))
         group.kill(2)
         people = ask(fusee, group, "status", "--wide")
         scripts = ask(fusee, group, "status", "--wide", "-o", "tsv")

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.admin_messages import No, RaiseLevel, Replaced
+from fusee.wire.admin_messages import RaiseLevel, Replaced, RequestRefusal
 from tests.support.desks import staged
 
 
@@ -62,7 +62,7 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
 
         def answer(slot, question):
             if len(raises_asked(group)) == 1:
-                return No("not_leading", "look again")
+                return RequestRefusal("not_leading", "look again")
             group.change(range(3), epoch=2, format_level=question.format_level)
             return Replaced(2)
 
@@ -82,7 +82,7 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
 )
 def test_a_refusal_of_the_primary_is_told_from_an_unknown_outcome(fusee, reason, exit_code, text):
     with staged(readable_level=NEWEST_LEVEL) as group:
-        group.on_question = lambda slot, question: No(reason, "because")
+        group.on_question = lambda slot, question: RequestRefusal(reason, "because")
         result = run(fusee, group, "upgrade", "--finalize", "--timeout", "0.2")
 
     assert (result.exit_code, text in result.stderr) == (exit_code, True)

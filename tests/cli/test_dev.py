@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from fusee.admin.messages import AskRun, Shown
-from fusee.admin.socket.client import NoOwner, Owner
+from fusee.admin.socket.client import NoOwner, OwnerClient
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 
@@ -119,7 +119,7 @@ def test_after_sigkill_the_files_are_read_past_the_stale_socket(start_fusee, fus
     assert json.loads(listed.stdout)["source"] == "files"
     assert len(json.loads(listed.stdout)["runs"]) == 3
     assert signalled.exit_code == 0
-    with live(shop_dir), Owner.connect(shop_dir, 300) as owner:
+    with live(shop_dir), OwnerClient.connect(shop_dir, 300) as owner:
         assert isinstance(owner.ask(AskRun("order-1")), Shown)
 
 
@@ -149,7 +149,7 @@ def test_a_forked_child_does_not_keep_the_socket_of_its_dead_parent(start_python
         process.wait(300)
 
         with pytest.raises(NoOwner):
-            Owner.connect(shop_dir, 5)
+            OwnerClient.connect(shop_dir, 5)
         assert fusee("runs", "list", "--dir", shop_dir).exit_code == 0
         process.stdin.close()
 

@@ -28,7 +28,7 @@ from fusee.cli.exit_codes import ExitCode, failure_of_refusal
 from fusee.cli.main import Fusee, cli
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log import superblock as sb
 from tests.support import dev_shop as shop
 from tests.support.children import environment
@@ -208,7 +208,7 @@ def tear_last_write(directory):
     """Leave a directory as power does that goes during a write: some of its units are old."""
     segment = directory / "segment-000000000001"
     device = FileDevice(directory, candidate_methods()[-1], 0)
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device, submitter=InlineSubmitter(device), on_batch=lambda batch: None, now_us=0
     ).log
     before = segment.read_bytes()

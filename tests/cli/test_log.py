@@ -11,7 +11,7 @@ from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.bootstrap import found_group
 from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Member
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from tests.node.test_offline import fill
 from tests.support.trimmed import killed, trim
@@ -120,7 +120,7 @@ def remove_store(directory):
 
 
 def condemn_store(directory):
-    FilePlace(directory).condemn()
+    FileLocation(directory).condemn()
 
 
 @pytest.mark.parametrize("name", ["plain", "two\nlines", "it cannot be used: ever"])
@@ -144,7 +144,7 @@ def test_nothing_is_said_of_a_run_store_that_was_not_written_to_yet(fusee, tmp_p
     fill(tmp_path, 3)
     remove_store(tmp_path)
     group_id = bytes.fromhex(facts_of(fusee, tmp_path)[0]["group_id"])
-    open_database(FilePlace(tmp_path), group_id, base_op=0).close()
+    open_database(FileLocation(tmp_path), group_id, base_op=0).close()
 
     assert facts_of(fusee, tmp_path)[0]["reports"] == []
 

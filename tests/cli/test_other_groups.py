@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.io.wal.bootstrap import Founded, new_learner
-from fusee.wire.admin_messages import AskStanding
+from fusee.io.wal.bootstrap import BootstrapPoint, new_learner
+from fusee.wire.admin_messages import GetStatus
 from tests.support.clusters import NAMES, found, make_directory
 from tests.support.desks import staged
 from tests.support.standings import GROUP, blank, table
@@ -32,7 +32,7 @@ def test_a_member_whose_address_is_of_another_group_now_does_not_bring_that_grou
         looked = fusee("cluster", "status", "--seed", group.addresses[0])
         moved = fusee("cluster", "failover", "--yes", "--seed", group.addresses[2])
 
-        asked = [question for _, question in other.asked if not isinstance(question, AskStanding)]
+        asked = [question for _, question in other.asked if not isinstance(question, GetStatus)]
     assert looked.exit_code == 3
     assert looked.stdout.startswith("cluster   orders (9f3c71ab)")
     assert "r1: r0 belongs to group ffffffff" in looked.stdout
@@ -64,6 +64,6 @@ def test_a_group_of_which_only_an_empty_directory_answers_is_not_to_be_founded(f
 
 def test_the_directory_of_who_is_to_join_names_its_group(fusee, tmp_path):
     with staged(size=1) as group:
-        learner = new_learner(Founded(GROUP), 1, group.standings[0].members, table()[2])
+        learner = new_learner(BootstrapPoint(GROUP), 1, group.standings[0].members, table()[2])
         make_directory(tmp_path / "r2", learner)
         assert fusee("cluster", "status", "--dir", tmp_path / "r2").exit_code == 0

@@ -9,7 +9,7 @@ import msgspec
 
 from cluster.local.links import Links
 from cluster.local.places import plain_places
-from fusee.wire.frame import FrameKind, encode_frame
+from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import Purpose, hello_of
 from tests.support.aio import in_loop
 from tests.wire.groups import replica
@@ -50,7 +50,7 @@ async def connected():
         await links.lead(b.group, "b")
         caller = await asyncio.open_connection(*b.group)
         hello = hello_of(replica("a"), 1, Purpose.PROTOCOL)
-        words = encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(hello))
+        words = encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(hello))
         caller[1].write(words)
         listener = await accepted
         ends = Ends(caller, listener)

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.segment import DATA_START, segment_name
 from tests.support.logs import GROUP
@@ -31,7 +31,9 @@ print(facts.head_op, facts.is_end_certain, facts.damaged_ops)
 
 def test_the_release_reads_a_repaired_log(tmp_path):
     device = RamDevice()
-    format_directory(device, new_member(Founded(GROUP, format_level=1), MEMBERS, 1), now_us=0)
+    format_directory(
+        device, new_member(BootstrapPoint(GROUP, format_level=1), MEMBERS, 1), now_us=0
+    )
     batches = MemberLog(device).write(30)
     del device.content[segment_name(2)]
     log = MemberLog(device)

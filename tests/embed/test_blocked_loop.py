@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from fusee import Context, Engine, RunHeld, Signal, workflow
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.watchdog import LOOKS
 from tests.support.aio import in_loop
 from tests.support.threads import NewThreads
@@ -24,7 +24,7 @@ class Onlooker:
 
     def __init__(self) -> None:
         self.clock = StillClock()
-        self.surroundings = Surroundings(clock=self.clock, look_aside=self)
+        self.surroundings = Environment(clock=self.clock, look_aside=self)
         self.is_closed = False
 
     def __call__(self, look: Callable[[], None], period_s: float, name: str) -> Onlooker:

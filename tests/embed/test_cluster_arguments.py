@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from fusee import Cluster
-from fusee.vr.state import MS, Timing
+from fusee.vr.state import MS, ProtocolTiming
 
 HERE = {"a": "127.0.0.1:7001", "b": "[::1]:7002", "c": "localhost:7003"}
 
@@ -29,7 +29,7 @@ def test_replicas_on_one_machine_need_neither():
 def test_the_silence_timeout_is_one_second_and_backs_off_to_a_minute():
     timing = Cluster("a", HERE).timing
 
-    assert timing == Timing()
+    assert timing == ProtocolTiming()
     assert (timing.silence_ns, timing.silence_max_ns) == (1000 * MS, 60_000 * MS)
 
 

@@ -14,7 +14,7 @@ from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
 from fusee.offline.directory import closed_directory
-from fusee.vr.state import Timing
+from fusee.vr.state import ProtocolTiming
 from tests.real.lives import calibrate_as
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, replicas
@@ -60,7 +60,7 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
         calibrate_as(tmp_path / name, candidate_methods()[-1])
 
     # Views fail here one after the other, each after twice the time of the last.
-    group = Replicas(tmp_path, [added], group.addresses, timing=Timing())
+    group = Replicas(tmp_path, [added], group.addresses, timing=ProtocolTiming())
     await asyncio.gather(group.open("a"), group.open("b"))
     supervising = asyncio.ensure_future(group.supervise())
     try:

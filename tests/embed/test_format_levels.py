@@ -14,16 +14,16 @@ import pytest
 from msgspec.structs import replace
 
 from fusee import Context, Engine, Signal, workflow
-from fusee.admin.plans.init import CannotFound, plan_founding
+from fusee.admin.plans.init import InitRefused, plan_founding
 from fusee.admin.status.poll import ask
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
 from fusee.io.disk.new_directory import create_directory
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.clone import write_log
 from fusee.io.wal.files import NewGroup
 from fusee.log.superblock import Member
 from fusee.offline.directory import read_superblock
-from fusee.wire.admin_messages import No, NoReason, RaiseLevel, Replaced
+from fusee.wire.admin_messages import RaiseLevel, Replaced, RequestRefusal, RequestRefusalReason
 from tests.node.test_copying import copy
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, free_addresses, make_directory
@@ -81,7 +81,7 @@ def group_at_level_1(directory: Path, names: str) -> Replicas:
         Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(names)
     )
     for member in members:
-        new = new_member(Founded(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
+        new = new_member(BootstrapPoint(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
         make_directory(directory / member.name, new)
     return Replicas(directory, [echo, level_3_features], addresses)
 
@@ -95,7 +95,9 @@ async def ask_to_raise(group: Replicas, level: int) -> object:
     while True:
         question = RaiseLevel(GROUP, 1, level)
         answer = await ask(group.addresses[await group.primary()], question, timeout_s=120)
-        if not (isinstance(answer, No) and answer.reason == NoReason.NOT_LEADING):
+        if not (
+            isinstance(answer, RequestRefusal) and answer.reason == RequestRefusalReason.NOT_LEADING
+        ):
             return answer
 
 
@@ -108,7 +110,7 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
         await asyncio.gather(*(group.open(name) for name in names))
         assert await group.engines["a"].run(echo, "before", "1") == "1"
         too_new = await ask_to_raise(group, NEWEST_LEVEL + 1)
-        assert isinstance(too_new, No)
+        assert isinstance(too_new, RequestRefusal)
         assert f"reads only format level {NEWEST_LEVEL}" in too_new.text
         assert engine_levels(group) == {INITIAL_LEVEL}
 
@@ -156,7 +158,9 @@ async def test_the_primary_raises_no_level_while_a_member_is_away(tmp_path):
 
         answer = await ask_to_raise(group, NEWEST_LEVEL)
 
-        assert answer == No(NoReason.LEVEL_NOT_READ, "c is not connected to the primary")
+        assert answer == RequestRefusal(
+            RequestRefusalReason.LEVEL_NOT_READ, "c is not connected to the primary"
+        )
         assert engine_levels(group) == {INITIAL_LEVEL}
     finally:
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))
@@ -204,7 +208,7 @@ def test_a_founding_that_was_cut_off_goes_on_at_its_level():
 def test_no_group_is_founded_below_the_level_of_its_first_log():
     first = blank(0, has_log=True, group_id=GROUP, readable_level=2, format_level=2)
 
-    with pytest.raises(CannotFound, match="r1 reads only level 1: upgrade Fusee on it"):
+    with pytest.raises(InitRefused, match="r1 reads only level 1: upgrade Fusee on it"):
         planned_level(first, blank(1), blank(2), log_of="r0")
 
 

@@ -20,11 +20,11 @@ from fusee import (
 )
 from fusee.admin.plans.init import carry_out, plan_founding
 from fusee.admin.status.poll import ask, ask_group
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.api.requests import Show
 from fusee.base.clock import Clock
-from fusee.runtime.backends.bootstrap import Founding
-from fusee.runtime.backends.standalone import Assembly, Opening, Wake, assemble_directory
+from fusee.runtime.backends.bootstrap import PendingOpen
+from fusee.runtime.backends.standalone import Assembly, OpenParameters, Wake, assemble_directory
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses
@@ -43,7 +43,7 @@ async def doubled(ctx: Context, number: int) -> int:
 async def found(addresses: list[str], log_of: str | None = None) -> None:
     """What `fusee cluster init` does, once every engine listens."""
     asked = await ask_group(addresses)
-    while not all(isinstance(one, Heard) for one in asked):
+    while not all(isinstance(one, Reply) for one in asked):
         asked = await ask_group(addresses)
     plan = plan_founding(addresses, asked, b"a fresh identity", log_of)
     await carry_out(plan, lambda address, question: ask(address, question, timeout_s=300))
@@ -89,7 +89,7 @@ async def test_an_engine_that_belongs_to_no_group_yet_can_be_closed(tmp_path):
         async with Engine.open(
             tmp_path, workflows=[doubled], cluster=Cluster("a", addresses)
         ) as engine:
-            assert isinstance((await ask_group([addresses["a"]]))[0], Heard)
+            assert isinstance((await ask_group([addresses["a"]]))[0], Reply)
             run = engine.get(doubled, "order-1")
             with pytest.raises(TimeoutError):
                 await run.result(timeout=0.01)
@@ -124,7 +124,7 @@ async def test_who_asks_for_it_gets_an_engine_that_answers(tmp_path):
         tmp_path, workflows=[doubled], cluster=Cluster("a", addresses), wait="ready"
     )
     opening = asyncio.ensure_future(engine.__aenter__())
-    while not isinstance((await ask_group([addresses["a"]]))[0], Heard):
+    while not isinstance((await ask_group([addresses["a"]]))[0], Reply):
         assert not opening.done()
     await found(list(addresses.values()))
     await opening
@@ -138,7 +138,7 @@ class NeverFounded:
 
     was_opened = False
 
-    def __init__(self, opening: Opening) -> None:
+    def __init__(self, opening: OpenParameters) -> None:
         self.opening = opening
 
     async def open(self) -> None:
@@ -149,9 +149,9 @@ class NeverFounded:
 
 @in_loop
 async def test_calls_wait_for_a_group_no_longer_than_for_a_quorum():
-    opening = Opening()
+    opening = OpenParameters()
     life: Any = NeverFounded(opening)
-    founding = Founding(life, opening, call_s=0.01)
+    founding = PendingOpen(life, opening, call_s=0.01)
     await founding.begin()
     with pytest.raises(NotInitialised, match="fusee cluster init"):
         await founding.call(Show("order-1", None))
@@ -165,7 +165,7 @@ async def test_calls_of_a_replica_that_is_open_do_not_wait_for_its_opening():
             pass
 
     life: Any = OpensAtOnce()
-    founding = Founding(life, Opening())
+    founding = PendingOpen(life, OpenParameters())
     await founding.begin()
 
     with pytest.raises(StopIteration) as returned:

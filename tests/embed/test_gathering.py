@@ -7,7 +7,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.runtime.flush_coalescer import GATHER_NS, Gathering
+from fusee.runtime.flush_coalescer import GATHER_NS, FlushCoalescer
 from sim.scenarios.cluster_play import ClusterPlay
 from tests.node.groups import Times
 
@@ -17,7 +17,7 @@ iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0,
 @given(st.lists(iterations))
 def test_groups_wait_only_for_turns_that_are_ready_and_not_for_long(each):
     times = Times()
-    gathering, flushed_ns = Gathering(times), times.now_ns
+    gathering, flushed_ns = FlushCoalescer(times), times.now_ns
     for turns, turns_ahead, took_ns in each:
         times.now_ns += took_ns
         if gathering.goes_on(turns, turns_ahead):
@@ -28,7 +28,7 @@ def test_groups_wait_only_for_turns_that_are_ready_and_not_for_long(each):
 
 
 def test_a_queue_that_never_gets_shorter_is_flushed_though_no_time_passes():
-    gathering = Gathering(Times())
+    gathering = FlushCoalescer(Times())
 
     assert [gathering.goes_on(64, 400) for _ in range(8)] == [True, True, True, False] * 2
 

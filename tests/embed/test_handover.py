@@ -11,7 +11,7 @@ import pytest
 import fusee
 from fusee import Context
 from fusee.sdk.workflow import Workflow
-from fusee.wire.admin_messages import CutOff
+from fusee.wire.admin_messages import InterruptedStep
 from sim.scenarios.role_group import Group, Seat
 from tests.support.aio import in_loop
 from tests.support.steps import Held
@@ -40,9 +40,11 @@ async def give(name: str, value: str) -> None:
     held.give(name, value)
 
 
-def ask(seat: Seat, to: Seat, grace_s: float) -> asyncio.Future[tuple[CutOff, ...]]:
+def ask(seat: Seat, to: Seat, grace_s: float) -> asyncio.Future[tuple[InterruptedStep, ...]]:
     """What an operator asks of the engine that leads; gives what was cut off."""
-    answered: asyncio.Future[tuple[CutOff, ...]] = asyncio.get_running_loop().create_future()
+    answered: asyncio.Future[tuple[InterruptedStep, ...]] = (
+        asyncio.get_running_loop().create_future()
+    )
     seat.on_asked(to.slot, grace_s, answered.set_result)
     return answered
 
@@ -77,7 +79,7 @@ async def test_a_function_that_does_not_end_is_told_and_runs_again(caplog):
         run = await one.engine.start(two_steps, "b", "b")
         await held.called("b 1")
 
-        assert await ask(one, two, grace_s=0) == (CutOff("b/1", "Held"),)
+        assert await ask(one, two, grace_s=0) == (InterruptedStep("b/1", "Held"),)
 
         assert "step 'Held' of run b/1 was cut off by handing over the lead" in caplog.text
         assert "b 1" in held.cancelled
@@ -109,7 +111,7 @@ async def test_two_who_ask_share_one_handover():
         await one.engine.start(two_steps, "d", "d")
         await held.called("d 1")
         first, second = ask(one, two, grace_s=0), ask(one, two, grace_s=30)
-        assert await first == await second == (CutOff("d/1", "Held"),)
+        assert await first == await second == (InterruptedStep("d/1", "Held"),)
         assert await ask(one, two, grace_s=30) == ()
         assert group.primary is two
 
@@ -142,7 +144,7 @@ async def test_closing_does_not_wait_for_the_patience_of_an_operator():
 
         await one.engine.close(drain=0)
 
-        assert await moving == (CutOff("g/1", "Held"),)
+        assert await moving == (InterruptedStep("g/1", "Held"),)
         await give("g 1", "again")
         await give("g 2", "more")
         assert await run.result() == ["again", "more"]

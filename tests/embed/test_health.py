@@ -12,7 +12,7 @@ from fusee import Cluster, Context, Engine, workflow
 from fusee.admin.health.checks import PROBES
 from fusee.admin.status import poll
 from fusee.io.host.clock import SystemClock
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.backends.standalone import assemble_memory
 from fusee.runtime.config import EngineConfig
@@ -59,7 +59,7 @@ async def test_a_blocked_loop_is_told_while_it_is_blocked():
         assemble_memory,
         Registry([doubled]),
         EngineConfig(health=f"127.0.0.1:{port}"),
-        surroundings=Surroundings(clock=clock),
+        surroundings=Environment(clock=clock),
     )
     async with engine:
         # From here on the loop stands still: `probe` blocks it, as code that computes does.

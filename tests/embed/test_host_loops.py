@@ -12,7 +12,7 @@ from typing import Any, cast
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.runtime.store_sync.marks import Marking
+from fusee.runtime.store_sync.marks import MarkScheduler
 from tests.embed.test_marking import Node, NothingOver
 from tests.support.aio import run_on
 from tests.support.processes import start_python
@@ -52,7 +52,7 @@ def test_runs_can_be_counted_while_others_run(library, tmp_path):
 def test_a_mark_can_be_requested_before_the_first_retention_timer_has_run(library):
     async def test():
         node, loop = Node(), asyncio.get_running_loop()
-        marks = Marking(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
+        marks = MarkScheduler(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
         marks.look(100, 0)
         marks.close()
         assert node.marks == 1

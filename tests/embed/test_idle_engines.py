@@ -9,8 +9,8 @@ from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.residency.park import COMING_MAX
 from fusee.engine.residency.takeover import is_coming
-from fusee.engine.run_state import Run
-from fusee.io.host.environment import Surroundings
+from fusee.engine.run_state import RunState
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_memory
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
@@ -25,7 +25,7 @@ async def listens(ctx: Context) -> str:
     return await ctx.wait_for(word)
 
 
-IMPATIENT = Surroundings(park_after_s=0.0)
+IMPATIENT = Environment(park_after_s=0.0)
 
 
 async def is_left(engine: Engine) -> None:
@@ -44,8 +44,8 @@ async def test_a_run_that_was_only_described_leaves_memory_again() -> None:
         await is_left(engine)
 
 
-def runs_in_memory() -> list[Run]:
-    return [one for one in gc.get_objects() if type(one) is Run]
+def runs_in_memory() -> list[RunState]:
+    return [one for one in gc.get_objects() if type(one) is RunState]
 
 
 @in_loop
@@ -91,7 +91,7 @@ async def sleeps_long(ctx: Context) -> None:
 async def test_however_many_runs_are_due_at_once_few_are_replayed_at_a_time() -> None:
     count = 3 * COMING_MAX
     clock = StillClock()
-    surroundings = Surroundings(clock=clock, park_after_s=0.0)
+    surroundings = Environment(clock=clock, park_after_s=0.0)
     async with Engine(
         assemble_memory, Registry([sleeps_long]), surroundings=surroundings
     ) as engine:
@@ -140,7 +140,7 @@ async def test_few_of_the_runs_that_are_due_soon_cost_memory() -> None:
         ended.append(number)
 
     clock, ended = StillClock(), list[int]()
-    surroundings = Surroundings(clock=clock, park_after_s=0.0)
+    surroundings = Environment(clock=clock, park_after_s=0.0)
     async with Engine(assemble_memory, Registry([naps]), surroundings=surroundings) as engine:
         core = engine.life.core
         core.parking.window_runs_max = 10

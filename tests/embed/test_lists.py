@@ -12,7 +12,7 @@ import pytest
 from fusee import BadQuery, Context, Engine, EngineStopped, RunStatus, SearchKey, workflow
 from fusee.api.requests import Runs
 from fusee.base.errors import NotPrimary
-from fusee.client.local import Client
+from fusee.client.local import LocalDispatcher
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:
@@ -206,7 +206,9 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
 
     loop: Any = asyncio.get_running_loop()
     async with Engine.open(":memory:", workflows=[sized]) as engine:
-        client = Client(engine.life.core, loop, check_leads, print, print, os.urandom, python="3")
+        client = LocalDispatcher(
+            engine.life.core, loop, check_leads, print, print, os.urandom, python="3"
+        )
         client.finding = cast("Any", Closed())
         with pytest.raises(NotPrimary):
             await client.call(Runs())

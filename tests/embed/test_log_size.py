@@ -12,7 +12,7 @@ from fusee.base.errors import DirectoryRefused
 from fusee.log.segment import SegmentSizes, segment_number
 from fusee.runtime.backends.standalone import assemble_on
 from fusee.sdk.registry import Registry
-from fusee.store.location import FILE, FilePlace
+from fusee.store.location import FILE, FileLocation
 from tests.support.aio import in_loop
 from tests.support.ram_device import RamDevice
 
@@ -28,7 +28,7 @@ async def echoes(ctx: Context, text: str) -> str:
 
 
 def engine_in(directory: Path, device: RamDevice, sizes: SegmentSizes = SIZES) -> Engine:
-    place = FilePlace(directory)
+    place = FileLocation(directory)
     return Engine(partial(assemble_on, device, None, place=place, sizes=sizes), Registry([echoes]))
 
 

@@ -6,7 +6,7 @@ import asyncio
 from typing import Any, cast
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.runtime.store_sync.marks import Marking
+from fusee.runtime.store_sync.marks import MarkScheduler
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.scheduler import Scheduler
 from tests.support.aio import in_loop
@@ -33,9 +33,9 @@ class NothingOver:
         return None
 
 
-def marking(node: Node) -> Marking:
+def marking(node: Node) -> MarkScheduler:
     loop = asyncio.get_running_loop()
-    return Marking(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
+    return MarkScheduler(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
 
 
 @in_loop
@@ -79,7 +79,7 @@ class Unreadable:
 def test_a_store_that_cannot_be_read_is_told_of_once_and_asked_again(caplog) -> None:
     scheduler, raised = Scheduler(None), []
     loop = HostLoop(scheduler, raised.append, lambda: None)
-    marks = Marking(cast("Any", Node()), cast("Any", Unreadable()), loop, None)
+    marks = MarkScheduler(cast("Any", Node()), cast("Any", Unreadable()), loop, None)
 
     assert all(scheduler.run_next() for _ in range(10))
 

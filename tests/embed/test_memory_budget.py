@@ -12,7 +12,7 @@ import pytest
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.residency.memory_budget import WAITING_BYTES, weight_of
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_memory
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
@@ -36,7 +36,7 @@ class Crowd:
             assemble_memory,
             Registry(workflows),
             EngineConfig(drain=0.0, memory_bytes=room_for * (WAITING_BYTES + 300)),
-            surroundings=Surroundings(
+            surroundings=Environment(
                 clock=self.clock,
                 park_after_s=1e9,
             ),

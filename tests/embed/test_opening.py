@@ -15,7 +15,7 @@ from fusee import Context, DirectoryLocked, Engine, workflow
 from fusee.io.disk.calibration import Calibration, identify_disk, recall
 from fusee.io.disk.directory import Directory, _held
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_directory
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin, until
@@ -126,7 +126,7 @@ def test_a_transaction_of_the_store_that_outlasts_the_close_keeps_the_directory_
     @in_loop
     async def claim() -> None:
         assemble = functools.partial(assemble_directory, tmp_path)
-        surroundings = Surroundings(run_aside=later)
+        surroundings = Environment(run_aside=later)
         async with Engine(assemble, Registry([returns]), surroundings=surroundings) as engine:
             await engine.run(returns, "w")
 

@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.residency import park
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_directory
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, until
@@ -44,7 +44,7 @@ async def sleeper(ctx: Context, rank: int, steps: int) -> None:
 
 
 def engine_on(directory: Path, clock: StillClock) -> Engine:
-    surroundings = Surroundings(clock=clock, park_after_s=1e6)
+    surroundings = Environment(clock=clock, park_after_s=1e6)
     return Engine(
         partial(assemble_directory, directory), Registry([sleeper]), surroundings=surroundings
     )

@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.base.errors import DirectoryRefused, EngineError, RunStoreDamaged
-from fusee.client.search import Finding
-from fusee.engine.list_types import Wanted
+from fusee.client.search import SearchService
+from fusee.engine.list_types import ListRequest
 from fusee.io.host.environment import run_here
 from fusee.log.superblock import Checkpoint, LogBase, Member, Superblock
 from fusee.runtime.backends.replica_store import ReplicaStore
@@ -184,10 +184,10 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     store, ruined = of_three(files, 0)
     stored = store.open()
     core = core_of(Seat(Group(), 0))
-    finding = Finding(core, AllApplied(), stored, lambda: None, run_here, now, code=())
+    finding = SearchService(core, AllApplied(), stored, lambda: None, run_here, now, code=())
 
     with pytest.raises(EngineError, match="malformed"):
-        await finding.count(Wanted("workflow = 'w'"))
+        await finding.count(ListRequest("workflow = 'w'"))
 
     assert ruined == [0]
     finding.close()

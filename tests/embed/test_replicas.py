@@ -10,9 +10,9 @@ from itertools import count
 import pytest
 
 from fusee import Context, Signal, current_step, workflow
-from fusee.runtime.backends.replicated import MemberAssembly
+from fusee.runtime.backends.replicated import ReplicatedBackend
 from fusee.vr.status import Cause
-from fusee.wire.admin_messages import Begun, No
+from fusee.wire.admin_messages import OperationStarted, RequestRefusal
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, free_addresses, replicas
 
@@ -90,7 +90,7 @@ async def fail_over_twice(directories) -> tuple[list[str], set[Cause]]:
         await until(lambda: len(calls) > 100)
 
         answer = await group.hand_over(first, grace_ms=60_000)
-        assert answer == Begun() or isinstance(answer, No)
+        assert answer == OperationStarted() or isinstance(answer, RequestRefusal)
         await group.primary(but=first)
         await until(lambda: len(calls) > 250)
         await group.close(await group.primary(), drain=60)
@@ -98,9 +98,9 @@ async def fail_over_twice(directories) -> tuple[list[str], set[Cause]]:
         engine = group.engines[await group.primary()]
         assert [await engine.get(worker, run_id).result() for run_id in ids] == [780] * 12
         assembly = engine.life.assembly
-        assert isinstance(assembly, MemberAssembly)
+        assert isinstance(assembly, ReplicatedBackend)
         causes = {one.cause for one in assembly.thread.history()[-2:]}
-    return calls, causes if answer == Begun() else {Cause.SILENCE}
+    return calls, causes if answer == OperationStarted() else {Cause.SILENCE}
 
 
 @in_loop

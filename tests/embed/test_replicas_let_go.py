@@ -6,12 +6,12 @@ import asyncio
 import gc
 
 from fusee import Context, workflow
-from fusee.engine.run_state import Run
-from fusee.io.host.environment import Surroundings
+from fusee.engine.run_state import RunState
+from fusee.io.host.environment import Environment
 from sim.scenarios.role_group import Group, Seat
 from tests.support.aio import in_loop
 
-IMPATIENT = Surroundings(park_after_s=0.0)
+IMPATIENT = Environment(park_after_s=0.0)
 
 
 @workflow
@@ -28,7 +28,7 @@ async def is_left(seat: Seat) -> None:
 
 def count_kept(workflow_id: str) -> int:
     gc.collect()
-    return sum(type(one) is Run and one.workflow_id == workflow_id for one in gc.get_objects())
+    return sum(type(one) is RunState and one.workflow_id == workflow_id for one in gc.get_objects())
 
 
 @in_loop

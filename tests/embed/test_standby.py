@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX, Standby
+from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX, RetryQueue
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, spin
 
 COUNT = 10 * TRIES_MAX
@@ -13,7 +13,7 @@ COUNT = 10 * TRIES_MAX
 class Callers:
     """Calls that try again as soon as they may, until a primary takes them."""
 
-    def __init__(self, standby: Standby) -> None:
+    def __init__(self, standby: RetryQueue) -> None:
         self.are_taken = False
         self.tries = 0
         self._standby = standby
@@ -27,7 +27,7 @@ class Callers:
 
 @in_loop_ahead
 async def test_when_those_who_try_do_not_come_back_all_follow(loop: LoopAhead):
-    callers = Callers(Standby(loop))
+    callers = Callers(RetryQueue(loop))
     for _ in range(5):
         await spin()
         loop.ahead_s += PAUSE_S_MAX
@@ -44,7 +44,7 @@ async def test_when_those_who_try_do_not_come_back_all_follow(loop: LoopAhead):
 
 @in_loop
 async def test_a_change_during_a_try_is_not_waited_for():
-    standby = Standby(asyncio.get_running_loop())
+    standby = RetryQueue(asyncio.get_running_loop())
     before = standby.changes
     standby.change()
     async with asyncio.timeout(0):
@@ -54,5 +54,5 @@ async def test_a_change_during_a_try_is_not_waited_for():
 @in_loop
 async def test_a_call_whose_time_is_up_waits_no_more():
     loop = asyncio.get_running_loop()
-    standby = Standby(loop)
+    standby = RetryQueue(loop)
     await standby.wait(standby.changes, loop.time())

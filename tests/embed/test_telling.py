@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.client.waiters import TOLD_MAX, tell
+from fusee.client.waiters import TOLD_MAX, fail_in_batches
 from tests.support.aio import in_loop
 
 
@@ -13,7 +13,7 @@ async def test_all_are_told_some_in_each_iteration_and_who_has_an_answer_keeps_i
     loop = asyncio.get_running_loop()
     waiters = [loop.create_future() for _ in range(3 * TOLD_MAX)]
     waiters[-1].set_result("answered")
-    tell(loop, waiters, lambda: RuntimeError("in vain"))
+    fail_in_batches(loop, waiters, lambda: RuntimeError("in vain"))
     told = []
     while not all(waiter.done() for waiter in waiters):
         told.append(sum(waiter.done() for waiter in waiters))

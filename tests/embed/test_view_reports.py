@@ -12,7 +12,7 @@ from fusee.admin.status.poll import ask
 from fusee.admin.status.view_history import changes_of
 from fusee.node.history_file import HISTORY_FILE, HistoryFile
 from fusee.vr.status import Cause, ViewChange
-from fusee.wire.admin_messages import AskHistory, ViewBegun
+from fusee.wire.admin_messages import GetViewHistory, ViewBegun
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
 
@@ -30,7 +30,7 @@ async def history(group):
     """Return what `cluster history` shows, once all replicas are in one view."""
     while True:
         told = {
-            slot: (await ask(group.addresses[name], AskHistory(), timeout_s=60)).views
+            slot: (await ask(group.addresses[name], GetViewHistory(), timeout_s=60)).views
             for slot, name in enumerate(NAMES)
         }
         if all(told.values()) and len({views[-1].view for views in told.values()}) == 1:

@@ -11,7 +11,7 @@ from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.fold import Fold, StoreState
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.residency.timer_index import Dues
+from fusee.engine.residency.timer_index import TimerIndex
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import STARTS, encode_group, encode_records, encode_section
 from fusee.record.kinds import Started
@@ -42,7 +42,7 @@ def turn(marks: int, *records: Any) -> bytes:
 
 def test_a_mark_of_the_log_may_say_what_only_later_releases_read() -> None:
     mark = batch(1, b"records of kind 12 follow", BatchKind.CHECKPOINT_MARK)
-    recovery, fold = Recovery(SHARD_COUNT, Dues()), Fold(StoreState(GROUP_ID))
+    recovery, fold = Recovery(SHARD_COUNT, TimerIndex()), Fold(StoreState(GROUP_ID))
 
     recovery.apply(mark)
     fold.add([mark])
@@ -51,7 +51,7 @@ def test_a_mark_of_the_log_may_say_what_only_later_releases_read() -> None:
 
 
 def test_a_record_of_a_later_release_is_not_skipped_where_its_run_is_not_read_yet() -> None:
-    dues = Dues()
+    dues = TimerIndex()
     recovery = Recovery(SHARD_COUNT, dues)
     recovery.apply(batch(1, turn(STARTS, Started("w", "1", b"", b"", 1))))
     dues.begin([recovery.table.open_run("a", 1)])

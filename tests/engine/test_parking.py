@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.engine.due_timers import fire_timers
-from fusee.engine.residency.takeover import Waking
-from fusee.engine.residency.timer_index import Dues
+from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.residency.timer_index import TimerIndex
 from fusee.record.kinds import OpKind, Scheduled, Started
-from fusee.runtime.store_sync.startup import Stored
+from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.scenarios.role_group import Group, Seat
@@ -33,13 +33,13 @@ def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after
     assert [key.workflow_id for key in core.timers.live] == ["sleeps"]
 
 
-def stored_with(log: RunLog) -> Stored:
+def stored_with(log: RunLog) -> OpenedStore:
     """Return a store that has a whole log."""
     log.seal()
     disk = StoreDisk()
     database = open_database(disk, GROUP_ID, base_op=0)
     database.apply(log.batches)
-    return Stored(database, disk)
+    return OpenedStore(database, disk)
 
 
 def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
@@ -48,7 +48,7 @@ def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
     core = core_of(seat)
     run = core.table.add("late", Started("w", "1", b"", bytes(16), 1))
     core.append(run, [run.facts()])
-    waking = Waking(core, Dues())
+    waking = TakeoverReplay(core, TimerIndex())
 
     core.parking.park(run)
     waking.go_on()
@@ -65,11 +65,11 @@ def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_s
         log.park(f"parked {number}", due_us=2 + number)
     core = core_of(Seat(Group(), 0), stored_with(log).recovery.table)
     core.parking.window_runs_max = 10
-    awake, dues = core.table.open_run("awake", 1), Dues()
+    awake, dues = core.table.open_run("awake", 1), TimerIndex()
     dues.begin([awake])
     dues.read(10)
     core.returning.look(10)  # As a replica does before it leads.
-    waking = core.waking = Waking(core, dues)
+    waking = core.waking = TakeoverReplay(core, dues)
     core.parking.begin()
     waking.go_on()
     fire_timers(core, 100)

@@ -20,15 +20,15 @@ from fusee.engine.core import Core
 from fusee.engine.ops import continue_as_new
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.projection.undo import take_back
-from fusee.engine.residency.timer_index import Dues
+from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.roles import Roles
 from fusee.engine.run_table import DamagedTable, RunTable
 from fusee.engine.turns import closed
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
 from fusee.record.kinds import Closed, Scheduled, Started, Status
-from fusee.runtime.store_sync.startup import Stored
-from fusee.store.location import MemoryPlace
+from fusee.runtime.store_sync.startup import OpenedStore
+from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.checkers.rebuilt_state import compare
 from fusee.testing.replay.worker import NothingRuns
@@ -109,7 +109,9 @@ def continue_run(core: Core, workflow_id: str) -> None:
     run = messages.find_open(core, workflow_id, None)
     messages.signals_of(core, run)
     facts = run.facts()
-    continue_as_new.go_on(core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ())
+    continue_as_new.start_next_run(
+        core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ()
+    )
     closed(core, run)
 
 
@@ -119,7 +121,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
     seat = group.primary = Seat(group, 0)
     core = core_of(seat)
     for number, call in enumerate(calls):
-        with suppress(messages.Refused):
+        with suppress(messages.SignalRefusal):
             if len(call) == 3:
                 workflow_id, request, on_conflict = call
                 started = Started("w", "1", b"", bytes([request]) * 16, number)
@@ -177,7 +179,7 @@ def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
         messages.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
     continue_run(core, "a")
 
-    with pytest.raises(messages.Refused) as refused:
+    with pytest.raises(messages.SignalRefusal) as refused:
         delete.delete(core, "a", 1)
     assert "has not taken over yet" in str(refused.value.error)
 
@@ -211,11 +213,11 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     given_up, instead = RunLog(), RunLog()
     given_up.start("a")
     instead.start("b")
-    group, place = Group(), MemoryPlace()
+    group, place = Group(), MemoryLocation()
     group.batches.append(instead.seal())
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([given_up.seal()])
-    fold = Stored(database, place, Dues()).recovery
+    fold = OpenedStore(database, place, TimerIndex()).recovery
     seat = Seat(group, 0)
     roles = Roles(core_of(seat, fold.table), seat, fold)  # type: ignore[arg-type]
     roles.change(Leading(Reign(1), OpNumber(start_op)))
@@ -226,14 +228,14 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
 
 
 def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign():
-    log, group, place = RunLog(), Group(), MemoryPlace()
+    log, group, place = RunLog(), Group(), MemoryLocation()
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([log.mark()])
-    seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, Dues())
+    seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, TimerIndex())
     roles = Roles(core_of(seat, fold.table), seat, fold)  # type: ignore[arg-type]
     roles.change(Leading(Reign(1), OpNumber(1)))
 
-    roles.begin_anew(Stored(database, place).index)
+    roles.begin_anew(OpenedStore(database, place).index)
     roles.look()
 
     assert roles.leads
@@ -241,7 +243,7 @@ def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign(
 
 
 def test_due_times_are_read_again_after_a_deposition():
-    recovery = Recovery(SHARD_COUNT, Dues())
+    recovery = Recovery(SHARD_COUNT, TimerIndex())
     run = recovery.table.add("a", Started("w", "1", b"", bytes(16), 1))
     group = Group()
     seat = group.primary = Seat(group, 0)
@@ -264,7 +266,7 @@ def test_due_times_are_read_again_after_a_deposition():
 
 
 def test_reading_some_due_times_costs_nothing_for_the_runs_that_are_still_unread():
-    table, dues = RunTable(SHARD_COUNT), Dues()
+    table, dues = RunTable(SHARD_COUNT), TimerIndex()
     dues.begin([table.add(str(number), None) for number in range(10_000)])
 
     tracemalloc.start()

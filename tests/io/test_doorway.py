@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import pytest
 
-from fusee.io.net.listener import Doorway
+from fusee.io.net.listener import Listener
 from tests.support.aio import in_loop
 
 
@@ -71,7 +71,7 @@ async def test_who_comes_while_the_door_closes_is_let_in_or_hung_up_on(turns: in
         def connection_made(self, transport: asyncio.BaseTransport) -> None:
             let_in.append(transport)
 
-    door = Doorway(Guest, pytest.fail, None, 1.0)
+    door = Listener(Guest, pytest.fail, None, 1.0)
     port = await door.open("127.0.0.1", 0)
     with socket.create_connection(("127.0.0.1", port), timeout=300) as caller:
         for _ in range(turns):
@@ -89,7 +89,7 @@ async def test_who_comes_while_the_door_closes_is_let_in_or_hung_up_on(turns: in
 @pytest.mark.parametrize("turns", range(6))
 @in_loop
 async def test_who_comes_while_a_door_with_tls_closes_leaves_no_socket_behind(turns: int, recwarn):
-    door = Doorway(asyncio.Protocol, pytest.fail, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), 300)
+    door = Listener(asyncio.Protocol, pytest.fail, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), 300)
     port = await door.open("127.0.0.1", 0)
     await asyncio.sleep(0)  # It finds nobody, and waits.
     with socket.create_connection(("127.0.0.1", port), timeout=300) as caller:

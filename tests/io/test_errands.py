@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import threading
 
-from fusee.io.host.environment import Surroundings
-from fusee.io.host.serial_executor import Errands
+from fusee.io.host.environment import Environment
+from fusee.io.host.serial_executor import SerialExecutor
 from fusee.io.host.wakeup import wake_loop
-from fusee.io.wal.maintenance import Upkeep
+from fusee.io.wal.maintenance import LogMaintenance
 from tests.embed.test_few_threads import no_more_threads
 from tests.support.aio import in_loop, spin, until
 from tests.support.members import MemberLog, member_device
@@ -16,7 +16,9 @@ from tests.support.members import MemberLog, member_device
 
 @in_loop
 async def test_a_loop_with_heartbeats_does_no_errand_itself_for_want_of_a_thread() -> None:
-    errands = Errands(Surroundings().run_apart, wake_loop(asyncio.get_running_loop()), "errand")
+    errands = SerialExecutor(
+        Environment().run_apart, wake_loop(asyncio.get_running_loop()), "errand"
+    )
     done: list[int] = []
     with no_more_threads():
         for _ in range(2):
@@ -35,8 +37,8 @@ async def test_a_segment_that_is_made_ahead_waits_for_a_thread() -> None:
     log.write(5, size=9_000)  # Now the next one is due.
     files = log.device.files()
     stopped: list[BaseException] = []
-    upkeep = Upkeep(
-        log.log, loop, Surroundings(), wake_loop(loop), stopped.append, lambda is_low: None
+    upkeep = LogMaintenance(
+        log.log, loop, Environment(), wake_loop(loop), stopped.append, lambda is_low: None
     )
     with no_more_threads():
         upkeep.look()

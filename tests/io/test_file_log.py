@@ -17,7 +17,7 @@ from fusee.base.errors import (
     StorageFull,
 )
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.frame import frame_bytes
 from fusee.log.segment import segment_name, spare_name
 from fusee.log.superblock import COPY_DISTANCE, Checkpoint
@@ -102,7 +102,7 @@ def test_nothing_is_durable_until_the_write_is_done():
     device = RamDevice()
     open_log(device)
     submitter = HeldSubmitter(device)
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device, submitter=submitter, on_batch=lambda batch: None, now_us=1, sizes=SMALL
     ).log
     done: list[BaseException | None] = []
@@ -115,7 +115,7 @@ def test_nothing_is_durable_until_the_write_is_done():
 def test_a_second_write_in_flight_is_our_bug():
     device = RamDevice()
     open_log(device)
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device, submitter=HeldSubmitter(device), on_batch=lambda batch: None, now_us=1, sizes=SMALL
     ).log
     log.submit(next_batch(1, log.head_hash), 0, lambda error: None)

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.bootstrap import Founded, found_group, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Checkpoint
 from tests.support.logs import INCARNATION, filled, open_log
@@ -16,7 +16,7 @@ from tests.support.ram_device import RamDevice
 TABLE = (msgspec.structs.replace(MEMBERS[0], incarnation=INCARNATION), *MEMBERS[1:])
 
 
-def founded() -> tuple[RamDevice, Founded, list]:
+def founded() -> tuple[RamDevice, BootstrapPoint, list]:
     log = filled(12)
     again = open_log(log.device)
     return log.device, found_group(log.device, TABLE), again.batches

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.io.host.gil import GivingWay
+from fusee.io.host.gil import GilYielder
 
 
 class Neighbours:
@@ -12,7 +12,7 @@ class Neighbours:
         self.now_s = self.paused_s = 0.0
         self.pauses = 0
         self.loop_keeps_s = loop_keeps_s
-        self.give_way = GivingWay(self._sleep, lambda: self.now_s)
+        self.give_way = GilYielder(self._sleep, lambda: self.now_s)
 
     def _sleep(self, time_s: float) -> None:
         self.pauses += 1

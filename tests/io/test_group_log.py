@@ -13,8 +13,8 @@ from fusee.base.checksum import hash128
 from fusee.base.errors import DirectoryRefused, EngineStopped
 from fusee.io.disk.submitter import Submitter
 from fusee.io.host.clock import SystemClock
-from fusee.io.wal.replica_open import MemberBarred, open_member
-from fusee.log.superblock import COPY_DISTANCE, Unknown
+from fusee.io.wal.replica_open import MemberBarred, open_replica_log
+from fusee.log.superblock import COPY_DISTANCE, UncertainOps
 from fusee.vr.ready import Install, ReadLog, Save, Write
 from tests.support.logs import SMALL, filled, open_log
 from tests.support.members import MemberLog, chain, id_of, member_device
@@ -87,7 +87,7 @@ def test_decided_batches_stay_on_the_disk_and_only_the_last_of_them_in_memory():
 def test_duties_end_in_the_order_in_which_they_were_submitted():
     device = member_device()
     submitter = HeldSubmitter(device)
-    log = open_member(device, submitter=submitter, sizes=SMALL).log
+    log = open_replica_log(device, submitter=submitter, sizes=SMALL).log
     ended: list[str] = []
     one, two = chain(log.head, 2)
     log.submit(Write((one,), 0, 0), lambda error: ended.append(f"one {error}"))
@@ -107,7 +107,7 @@ def test_duties_end_in_the_order_in_which_they_were_submitted():
 def test_batches_that_wait_together_share_a_write():
     device = member_device()
     submitter = HeldSubmitter(device)
-    log = open_member(device, submitter=submitter, sizes=SMALL).log
+    log = open_replica_log(device, submitter=submitter, sizes=SMALL).log
     ended: list[BaseException | None] = []
     batches = tuple(chain(log.head, 5))
     log.submit(Write(batches, 0, 0), ended.append)
@@ -132,7 +132,7 @@ def test_after_an_error_nothing_more_is_durable_and_everybody_is_told():
 
 def test_an_interrupt_stops_the_log_and_everybody_hears_of_it():
     device = member_device()
-    log = open_member(device, submitter=Submitter(device, lambda _: None, SystemClock())).log
+    log = open_replica_log(device, submitter=Submitter(device, lambda _: None, SystemClock())).log
     device.fail_after(0, KeyboardInterrupt())
     errors: list[BaseException | None] = []
     with pytest.raises(KeyboardInterrupt):
@@ -214,7 +214,7 @@ def test_a_bracket_lands_at_once_with_its_log_view_or_not_at_all():
 def test_a_promise_asked_for_before_a_bracket_ended_takes_its_log_view():
     device = member_device()
     submitter = HeldSubmitter(device)
-    log = open_member(device, submitter=submitter, sizes=SMALL).log
+    log = open_replica_log(device, submitter=submitter, sizes=SMALL).log
     (new,) = chain(log.head, 1)
     done: list[BaseException | None] = []
     log.submit(Save(2, 0, log.head, None), done.append)
@@ -332,7 +332,7 @@ def test_a_doubt_outlives_restarts_until_the_op_is_durable_again():
     written = log.write(3)
     found = damaged(log, 3)
     assert found.batches == written[:2]
-    doubt = Unknown(3, 0)
+    doubt = UncertainOps(3, 0)
     assert found.opened.superblock.unknown == found.again().opened.superblock.unknown == doubt
     found.write()
     assert found.again().opened.superblock.unknown is None

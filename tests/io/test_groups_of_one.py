@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
-from fusee.vr.state import Limits, Timing
+from fusee.vr.state import Limits, ProtocolTiming
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog
 from tests.support.ram_device import RamDevice
@@ -15,7 +15,7 @@ from tests.support.ram_device import RamDevice
 
 def filled(count: int) -> MemberLog:
     device = RamDevice()
-    format_directory(device, new_member(Founded(GROUP), MEMBERS[:1], 0), now_us=0)
+    format_directory(device, new_member(BootstrapPoint(GROUP), MEMBERS[:1], 0), now_us=0)
     log = MemberLog(device)
     log.write(count)
     return log
@@ -41,5 +41,5 @@ def test_an_end_in_doubt_is_the_end_and_is_reported():
     log = MemberLog(with_damage(filled(5), 5))
     assert len(log.batches) == 4
     assert "op 5" in log.opened.reports[0]
-    state = log.opened.replica_state(Timing(), Limits())
+    state = log.opened.replica_state(ProtocolTiming(), Limits())
     assert (state.head_op, state.unknown) == (4, None)

@@ -12,10 +12,10 @@ import pytest
 from fusee.base.limits import CALLS_HEARD_BYTES_MAX, PAYLOAD_BYTES_MAX, PEER_QUEUE_BYTES_MAX
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.peers import Peers
-from fusee.io.net.rpc import Lines
+from fusee.io.net.rpc import RpcTransport
 from fusee.io.net.tls import Tls
 from fusee.vr.messages import ExitView
-from fusee.wire.frame import FrameKind, encode_frame
+from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import Purpose
 from fusee.wire.session import Session, call_frame, message_frame
 from tests.support.aio import in_loop, spin, until
@@ -30,7 +30,7 @@ class Replica:
 
     def __init__(self, me, *, has_calls=True, tls=None) -> None:
         wake = wake_loop(asyncio.get_running_loop())
-        self.lines = Lines(me.group_id, wake, wake)
+        self.lines = RpcTransport(me.group_id, wake, wake)
         lines = self.lines if has_calls else None
         self.peers = Peers(me, self, Random(me.slot), tls, lines=lines)
         self.heard = []
@@ -148,8 +148,8 @@ async def test_while_the_application_has_no_time_only_the_newest_connection_wait
         (b"GET / HTTP/1.1\r\n\r\n", "not a frame"),
         (b"fz\x01\x06" + (9 << 20).to_bytes(4, "little"), "too large"),
         (message_frame(GROUP, b"\x90"), "unexpected kind"),
-        (encode_frame(FrameKind.CALL, b"12345678what?"), "damaged"),
-        (encode_frame(FrameKind.CALL, b"short"), "damaged"),
+        (encode_frame(WireFrameKind.CALL, b"12345678what?"), "damaged"),
+        (encode_frame(WireFrameKind.CALL, b"short"), "damaged"),
         (call_frame(b"another group!!!", b"what?"), "damaged"),
     ],
 )

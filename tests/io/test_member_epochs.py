@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.io.wal.bootstrap import Founded, new_learner
+from fusee.io.wal.bootstrap import BootstrapPoint, new_learner
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Role
 from fusee.vr.ready import Save
-from fusee.vr.reconfig.members import GUESTS_FROM, Table, is_replaced
-from fusee.vr.state import Limits, Timing
+from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable, is_replaced
+from fusee.vr.state import Limits, ProtocolTiming
 from tests.support.logs import GROUP
 from tests.support.members import MEMBERS, MemberLog, member_device
 from tests.support.ram_device import RamDevice
 
 NEW = replace(MEMBERS[1], address="elsewhere:7001", incarnation=b"another disk....")
-NEXT = Table(2, (MEMBERS[0], NEW, MEMBERS[2]), BatchId(7, b"the last batch.."), 4)
+NEXT = MemberTable(2, (MEMBERS[0], NEW, MEMBERS[2]), BatchId(7, b"the last batch.."), 4)
 
 
 def state_of(log):
-    return log.opened.replica_state(Timing(), Limits())
+    return log.opened.replica_state(ProtocolTiming(), Limits())
 
 
 def test_a_table_is_durable_with_the_view_that_it_was_entered_with():
@@ -36,7 +36,7 @@ def test_a_table_is_durable_with_the_view_that_it_was_entered_with():
 
 def test_a_learner_is_a_member_once_a_table_has_it():
     device = RamDevice()
-    format_directory(device, new_learner(Founded(GROUP), 1, MEMBERS, NEW), now_us=0)
+    format_directory(device, new_learner(BootstrapPoint(GROUP), 1, MEMBERS, NEW), now_us=0)
     log = MemberLog(device)
     state = state_of(log)
     assert (state.slot, state.has_vote, state.was_member) == (GUESTS_FROM + 1, False, False)

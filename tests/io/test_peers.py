@@ -15,11 +15,11 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.peers import Peers
-from fusee.io.net.rpc import Lines
+from fusee.io.net.rpc import RpcTransport
 from fusee.vr.messages import Batches, ExitView
-from fusee.vr.reconfig.members import GUESTS_FROM, Table
-from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
-from fusee.wire.hello import STRANGERS_FROM, Purpose, Refusal
+from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable
+from fusee.wire.frame import FrameDecoder, WireFrameKind, encode_frame
+from fusee.wire.hello import STRANGERS_FROM, Purpose, RefusalReason
 from fusee.wire.session import Session
 from tests.support.aio import in_loop, spin, until
 from tests.wire.groups import blank, members, replica
@@ -130,10 +130,10 @@ async def test_a_new_connection_takes_the_place_of_the_old():
     ("data", "reason"),
     [
         (b"GET / HTTP/1.1\r\n\r\n", "not a frame"),
-        (encode_frame(FrameKind.HELLO, b"\xc1"), "bad body"),
-        (encode_frame(FrameKind.MESSAGE, b"12345678"), "unexpected kind"),
-        (encode_frame(FrameKind.HELLO, bytes(5_000)), "too large"),
-        (encode_frame(FrameKind.HELLO, b"1234")[:-1], "cut off"),
+        (encode_frame(WireFrameKind.HELLO, b"\xc1"), "bad body"),
+        (encode_frame(WireFrameKind.MESSAGE, b"12345678"), "unexpected kind"),
+        (encode_frame(WireFrameKind.HELLO, bytes(5_000)), "too large"),
+        (encode_frame(WireFrameKind.HELLO, b"1234")[:-1], "cut off"),
     ],
 )
 @in_loop
@@ -175,7 +175,7 @@ async def test_the_refusal_of_a_caller_reaches_it():
         caller.receive(await reader.read())
         writer.close()
         assert caller.ended is not None
-        assert caller.ended.reason is Refusal.OTHER_INCARNATION
+        assert caller.ended.reason is RefusalReason.OTHER_INCARNATION
         await until(lambda: b.peers.refused["other_incarnation"] == 1)
 
 
@@ -306,7 +306,7 @@ async def test_who_missed_a_change_of_members_is_called_by_those_who_did_not():
 async def test_a_new_table_keeps_the_connections_of_those_who_are_in_it():
     async with group(replica("a"), replica("b"), replica("c")) as ((a, b, c), _):
         await until(lambda: len(a.peers.connected) == 2)
-        a.peers.meet(Table(2, members(c=1)), ())
+        a.peers.meet(MemberTable(2, members(c=1)), ())
 
         assert a.peers.connected == {1}
         assert a.went == [2]
@@ -323,10 +323,10 @@ async def test_a_table_ends_the_connections_of_those_who_cannot_read_its_level()
             msgspec.structs.replace(row, address=f"127.0.0.1:{ports[row.slot]}")
             for row in members()
         )
-        a.peers.meet(Table(2, rows, format_level=NEWEST_LEVEL), ())
+        a.peers.meet(MemberTable(2, rows, format_level=NEWEST_LEVEL), ())
         assert a.peers.connected == {1, 2}
 
-        a.peers.meet(Table(3, rows, format_level=NEWEST_LEVEL + 1), ())
+        a.peers.meet(MemberTable(3, rows, format_level=NEWEST_LEVEL + 1), ())
 
         assert a.peers.connected == set()
         await until(lambda: a.peers.refused["other_format"] > 0)
@@ -338,12 +338,12 @@ async def test_a_learner_keeps_its_connection_when_it_becomes_a_member():
     guest = msgspec.structs.replace(learner, slot=GUESTS_FROM + 2)
     async with group(replica("a"), replica("c", life=1)) as ((a, c), ports):
         address = f"127.0.0.1:{ports[2]}"
-        a.peers.meet(Table(1, members()), (msgspec.structs.replace(guest, address=address),))
+        a.peers.meet(MemberTable(1, members()), (msgspec.structs.replace(guest, address=address),))
         await until(lambda: a.peers.connected == {GUESTS_FROM + 2} and bool(c.peers.connected))
         c.peers.send(0, view(1))
         await until(lambda: a.heard == [(GUESTS_FROM + 2, view(1))])
 
-        a.peers.meet(Table(2, members(c=1)), ())
+        a.peers.meet(MemberTable(2, members(c=1)), ())
         assert a.peers.connected == {2}
         c.peers.send(0, view(2))
         await until(lambda: (2, view(2)) in a.heard)
@@ -356,7 +356,7 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
         reader, writer = await asyncio.open_connection("127.0.0.1", ports[2])
         await until(lambda: bool(c.peers._all))
 
-        c.peers.meet(Table(2, members(a=1)), ())
+        c.peers.meet(MemberTable(2, members(a=1)), ())
         writer.write(replaced.take_output())
         await reader.read(1)
 
@@ -367,11 +367,11 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
 @in_loop
 async def test_a_learner_asks_for_no_line_until_it_is_a_member():
     me, wake = replica("a", life=1), wake_loop(asyncio.get_running_loop())
-    async with group(me, lines=Lines(me.group_id, wake, wake)) as ((a,), _):
-        a.peers.meet(Table(1, members()), ())
+    async with group(me, lines=RpcTransport(me.group_id, wake, wake)) as ((a,), _):
+        a.peers.meet(MemberTable(1, members()), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == {Purpose.PROTOCOL}
 
-        a.peers.meet(Table(2, members(a=1)), ())
+        a.peers.meet(MemberTable(2, members(a=1)), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == set(Purpose)
         a.peers.call({})
 
@@ -382,7 +382,7 @@ async def test_calls_for_a_lost_member_leave_alone_who_learns_at_its_address():
         there = f"127.0.0.1:{ports[2]}"
         lost = msgspec.structs.replace(members()[2], address=there)
         guest = msgspec.structs.replace(members(c=1)[2], slot=GUESTS_FROM + 2, address=there)
-        a.peers.meet(Table(1, (*members()[:2], lost)), (guest,))
-        await until(lambda: a.peers.refused[Refusal.OTHER_INCARNATION] > 3 and bool(a.came))
+        a.peers.meet(MemberTable(1, (*members()[:2], lost)), (guest,))
+        await until(lambda: a.peers.refused[RefusalReason.OTHER_INCARNATION] > 3 and bool(a.came))
 
         assert (a.came, a.went, c.came, c.went) == ([GUESTS_FROM + 2], [], [0], [])

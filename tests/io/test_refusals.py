@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 
 from fusee.io.net.dev_certificates import Authority
-from fusee.io.net.refusal_counter import HOSTS_MAX, Refusals
+from fusee.io.net.refusal_counter import HOSTS_MAX, RefusalCounter
 from fusee.io.net.tls import Tls
 from tests.io.test_peers import group
 from tests.support.aio import in_loop, spin
@@ -62,7 +62,7 @@ def test_who_leaves_within_a_handshake_is_counted_and_a_knock_is_not(kind, tmp_p
 
 
 def test_many_strangers_neither_drown_the_log_nor_silence_it(caplog):
-    refused = Refusals()
+    refused = RefusalCounter()
     for number in range(1_000):
         refused.note(f"scanner-{number}:80", "not a frame")
     refused.note("10.0.4.11:4711", "other_incarnation")

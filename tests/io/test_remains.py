@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.read_only import Remains, read_remains, read_whole
+from fusee.io.wal.read_only import ReadOnlyLog, read_remains, read_whole
 from fusee.log.superblock import Checkpoint
 from fusee.vr.messages import NOTHING
 from tests.support.logs import filled
@@ -25,7 +25,7 @@ def member(slot: int, view: int, batches=BATCHES) -> MemberLog:
     return log
 
 
-def rotten(log: MemberLog, op: int) -> Remains:
+def rotten(log: MemberLog, op: int) -> ReadOnlyLog:
     """What is left when one batch of a log has rotted."""
     log.rot(op)
     return read_remains(log.device)

@@ -14,11 +14,11 @@ import pytest
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
 from fusee.admin.status.poll import NoAnswer, ask
-from fusee.admin.status.replies import Trouble
+from fusee.admin.status.replies import PollFailure
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
-from fusee.wire.admin_messages import AskStanding
-from fusee.wire.frame import FrameKind, encode_frame
+from fusee.wire.admin_messages import GetStatus
+from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from tests.io.test_peers import group
 from tests.io.test_tls import DAY_S
@@ -27,7 +27,7 @@ from tests.support.desks import GivenDesk
 from tests.support.standings import standing
 from tests.wire.groups import replica
 
-HELLO = encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
+HELLO = encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
 
 
 def secured(path, name):
@@ -90,7 +90,7 @@ async def ask_across(change, path, days=0):
 
     desk = GivenDesk(answer)
     async with group(replica("b"), tls={"b": own}, desk=desk, hello_s=300) as ((b,), ports):
-        asking = asyncio.create_task(ask(f"127.0.0.1:{ports[1]}", AskStanding(), operator, 300))
+        asking = asyncio.create_task(ask(f"127.0.0.1:{ports[1]}", GetStatus(), operator, 300))
         await until(lambda: bool(desk.asked))
         change(path)
         own.look(time.time() + days * DAY_S)
@@ -107,7 +107,7 @@ async def ask_across(change, path, days=0):
 async def test_an_operator_whom_the_new_files_would_refuse_is_hung_up_on(tmp_path, change, days):
     with pytest.raises(NoAnswer) as caught:
         await ask_across(change, tmp_path, days)
-    assert caught.value.trouble is Trouble.HUNG_UP
+    assert caught.value.trouble is PollFailure.HUNG_UP
 
 
 @pytest.mark.parametrize("change", [renew, add_an_authority])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.bootstrap import Founded
+from fusee.io.wal.bootstrap import BootstrapPoint
 from fusee.io.wal.files import load_superblock
 from fusee.io.wal.reservation import (
     FILE,
@@ -34,7 +34,7 @@ def test_a_reservation_is_there_until_it_is_released():
 def test_a_member_s_directory_is_not_blank():
     device = RamDevice()
     save_reservation(device, MINE)
-    stored = found_member(device, MINE, Founded(GROUP), MEMBERS)
+    stored = found_member(device, MINE, BootstrapPoint(GROUP), MEMBERS)
     superblock = stored.superblock
     assert (superblock.slot, superblock.epoch, superblock.members) == (1, 1, MEMBERS)
     with pytest.raises(DirectoryRefused, match="not blank"):
@@ -63,7 +63,7 @@ def test_a_crash_leaves_one_of_the_three(fate):
     steps = (
         lambda device: save_reservation(device, MINE),
         lambda device: save_reservation(device, None),
-        lambda device: found_member(device, MINE, Founded(GROUP), MEMBERS),
+        lambda device: found_member(device, MINE, BootstrapPoint(GROUP), MEMBERS),
     )
     for done, step in enumerate(steps):
         device = CrashDevice()

@@ -6,7 +6,7 @@ import asyncio
 from contextvars import copy_context
 from typing import Any
 
-from fusee.executor.eager_task import Shell, enter, leave
+from fusee.executor.eager_task import EagerTask, enter, leave
 from tests.support.aio import in_loop, spin
 
 Ends = list[tuple[Any, BaseException | None]]
@@ -22,10 +22,10 @@ async def waits(log: list[str]) -> str:
     return "done"
 
 
-def begin(log: list[str], ends: Ends) -> Shell:
+def begin(log: list[str], ends: Ends) -> EagerTask:
     """Run `waits` up to its first wait in a fresh shell, and leave the rest to its task."""
     loop = asyncio.get_running_loop()
-    shell = Shell(loop)
+    shell = EagerTask(loop)
     coroutine, context = waits(log), copy_context()
     host = asyncio.current_task()
     assert host is not None

@@ -19,7 +19,7 @@ from fusee.base.limits import HANDSHAKES_MAX
 from fusee.io.net.cert_rotation import LATER_S
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
-from fusee.vr.reconfig.members import Table
+from fusee.vr.reconfig.members import MemberTable
 from tests.io.test_peers import Replica, group, view
 from tests.support.aio import in_loop, in_loop_ahead, run_on, until
 from tests.wire.groups import members, replica
@@ -275,7 +275,7 @@ async def test_a_stranger_becomes_a_member_only_with_its_certificate(
     own = {"a": Tls(authority.issue(tmp_path, shown)), "c": Tls(authority.issue(tmp_path, "c"))}
     async with group(replica("a", epoch=2, life=1, a=1), replica("c"), tls=own) as ((_, c), _):
         await until(lambda: bool(c.peers.connected))
-        c.peers.meet(Table(2, members(a=1)), ())
+        c.peers.meet(MemberTable(2, members(a=1)), ())
         assert c.peers.connected == connected
 
 

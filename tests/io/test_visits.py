@@ -5,24 +5,27 @@ from __future__ import annotations
 import asyncio
 import socket
 
-from fusee.io.net.admin_connection import Visit
-from fusee.wire.admin_messages import AskStanding, No, encode
-from fusee.wire.frame import FrameDecoder, FrameKind, encode_frame
+from fusee.io.net.admin_connection import AdminConnection
+from fusee.wire.admin_messages import GetStatus, RequestRefusal, encode
+from fusee.wire.frame import FrameDecoder, WireFrameKind, encode_frame
 from tests.support.aio import in_loop, until
 from tests.support.desks import GivenDesk
 
-QUESTION = encode_frame(FrameKind.REQUEST, encode(AskStanding()))
+QUESTION = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
 
 
 @in_loop
 async def test_a_visitor_who_takes_no_answers_is_not_read_until_it_does():
     loop = asyncio.get_running_loop()
-    desk, decoder = GivenDesk(lambda question: No("long", "x" * 900_000)), FrameDecoder()
+    desk, decoder = (
+        GivenDesk(lambda question: RequestRefusal("long", "x" * 900_000)),
+        FrameDecoder(),
+    )
     ours, theirs = socket.socketpair()
     with theirs:
         theirs.setblocking(False)
         transport, _ = await loop.create_connection(asyncio.Protocol, sock=ours)
-        visit = Visit(transport, decoder, desk, lambda visit, bad: None)
+        visit = AdminConnection(transport, decoder, desk, lambda visit, bad: None)
         transport.set_protocol(visit)
         theirs.send(QUESTION)
         await until(lambda: bool(desk.asked))

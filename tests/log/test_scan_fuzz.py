@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.recovery.log_end import EndClass
-from fusee.log.recovery.read_window import Window, read_blocks
+from fusee.log.recovery.read_window import ReadWindow, read_blocks
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_name
 from tests.support.logs import Opened, open_log
@@ -126,7 +126,7 @@ def test_a_window_reads_large_pieces_and_never_beyond_the_segment():
         reads.append((offset, size))
         return opened.device.read(file, offset, size)
 
-    window = Window(read, header)
+    window = ReadWindow(read, header)
     for offset in range(0, header.size_bytes, BLOCK_SIZE):
         assert len(window.get(offset, BLOCK_SIZE)) == BLOCK_SIZE
     assert reads == [(0, header.size_bytes)]

@@ -17,11 +17,11 @@ from fusee.log.superblock import (
     LogBase,
     Member,
     Role,
-    Stored,
     Superblock,
     SuperblockFault,
     SuperblockRefused,
-    Unknown,
+    SuperblockVersion,
+    UncertainOps,
     choose,
     decode_copy,
     encode_copy,
@@ -38,12 +38,12 @@ FIRST = Superblock(
     view=7,
     log_view=6,
     vouch=BatchId(12, b"v" * 16),
-    unknown=Unknown(13, 6),
+    unknown=UncertainOps(13, 6),
     role=Role.LEARNER,
 )
 
 
-def chain(length: int) -> list[Stored]:
+def chain(length: int) -> list[SuperblockVersion]:
     line = [store(FIRST, None)]
     while len(line) < length:
         later = msgspec.structs.replace(FIRST, boot_count=len(line))
@@ -51,7 +51,7 @@ def chain(length: int) -> list[Stored]:
     return line
 
 
-def copies_of(*updates: Stored | None) -> list[bytes | None]:
+def copies_of(*updates: SuperblockVersion | None) -> list[bytes | None]:
     return [update and encode_copy(update, index) for index, update in enumerate(updates)]
 
 
@@ -80,7 +80,9 @@ def test_two_identical_copies_are_enough_whichever_they_are():
 @pytest.mark.parametrize("torn", [True, False])
 def test_an_update_cut_off_anywhere_leaves_the_old_or_the_new(written, torn):
     old, new = chain(2)
-    updates: list[Stored | None] = [new if i < written else old for i in range(COPY_COUNT)]
+    updates: list[SuperblockVersion | None] = [
+        new if i < written else old for i in range(COPY_COUNT)
+    ]
     if torn and written < COPY_COUNT:
         updates[written] = None
     chosen = choose(copies_of(*updates))

@@ -14,7 +14,7 @@ from fusee import Context, Engine, FuseeError, Retry, workflow
 from fusee.admin.health.pages import page_of
 from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
 from fusee.engine.meter import SAMPLES_MAX
-from fusee.store.search.executor import Finder
+from fusee.store.search.executor import SearchExecutor
 from sim.scenarios.role_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop
@@ -183,7 +183,7 @@ async def test_closing_waits_for_a_count_of_held_runs_that_is_under_way(tmp_path
             ends.append((str(error), finder._connection.in_transaction))  # Raises if it is closed.
             raise
 
-    monkeypatch.setattr(Finder, "count", endless)
+    monkeypatch.setattr(SearchExecutor, "count", endless)
     async with measured(Engine.open(tmp_path, workflows=[listener])):
         await asyncio.to_thread(began.wait)
 

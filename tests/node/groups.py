@@ -13,9 +13,9 @@ from itertools import count, permutations
 from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import ShardId
 from fusee.engine.commit_log import Leading
-from fusee.node.channel import News
-from fusee.node.replicated_commit_log import Seat
-from fusee.vr.state import Timing
+from fusee.node.channel import NodeSnapshot
+from fusee.node.replicated_commit_log import ReplicatedCommitLog
+from fusee.vr.state import ProtocolTiming
 from sim.protocol.disk import MemberDisk
 from sim.protocol.short_path import CheckedNode
 from tests.support.member_disks import DiskStorage
@@ -85,13 +85,13 @@ class Desk:
         self.alarms = 0
         """How often the alarm has rung."""
         self.node = CheckedNode(state, self.storage, times, self._hear, self._set_alarm)
-        self.seat = Seat(self.node, self.node.news, times)
+        self.seat = ReplicatedCommitLog(self.node, self.node.news, times)
         self.seat.listen(self.told.append, lambda: None, self.told.append)
         self.seat.follow(self.told.append, lambda op: None)
         self.is_up = True
         self.asleep_until_ns = 0
 
-    def _hear(self, news: News) -> None:
+    def _hear(self, news: NodeSnapshot) -> None:
         if not self.is_deaf:
             self.seat.hear(news)
 
@@ -136,7 +136,7 @@ class Group:
     """`cut` holds pairs of members between which nothing passes."""
 
     def __init__(
-        self, size: int = 3, *, is_instant: bool = False, timing: Timing | None = None
+        self, size: int = 3, *, is_instant: bool = False, timing: ProtocolTiming | None = None
     ) -> None:
         self.timing = timing
         self.disk_ns = DISK_NS

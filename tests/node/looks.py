@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from fusee.admin.health.checks import Stage, Vitals
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.group_view import GroupView
-from fusee.node.admin.handler import MemberDesk
-from fusee.node.admin.handover import HandoverLine
-from fusee.wire.admin_messages import AskStanding, Standing
+from fusee.node.admin.handler import AdminHandler
+from fusee.node.admin.handover import HandoverBridge
+from fusee.wire.admin_messages import GetStatus, StatusReply
 from tests.node.groups import Group
 from tests.support.standings import heard
 from tests.wire.groups import replica
@@ -24,9 +24,9 @@ def look(group: Group) -> GroupView:
         node = group.desks[slot].node
         own = node.replica.state.table.members[slot]
         me = replace(replica("abc"[slot]), incarnation=own.incarnation, own=own)
-        desk = MemberDesk(me, node, HandoverLine(node, lambda _: None, lambda _: None))
-        said = asyncio.run(desk.answer(AskStanding()))
-        assert isinstance(said, Standing)
+        desk = AdminHandler(me, node, HandoverBridge(node, lambda _: None, lambda _: None))
+        said = asyncio.run(desk.answer(GetStatus()))
+        assert isinstance(said, StatusReply)
         asked.append(heard(said))
     view = judge(asked)
     assert view is not None

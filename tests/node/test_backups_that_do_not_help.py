@@ -6,7 +6,7 @@ import pytest
 
 from fusee.admin.status.candidates import candidates_of, loss_of
 from fusee.admin.status.evaluate import judge
-from fusee.wire.admin_messages import PeerStanding
+from fusee.wire.admin_messages import PeerReport
 from tests.node.groups import Group
 from tests.node.looks import look
 from tests.support.standings import heard, standing
@@ -59,7 +59,7 @@ def test_a_stuck_run_store_is_shown_and_its_replica_is_the_last_choice_to_lead()
     [(1, 60_000, True), (50_000, None, True), (500, 80, False), (2, None, False)],
 )
 def test_a_backup_that_is_far_behind_is_none_to_spare(lag_ops, lag_ms, is_far):
-    peers = (PeerStanding(1, lag_ops=0), PeerStanding(2, lag_ops=lag_ops, lag_ms=lag_ms))
+    peers = (PeerReport(1, lag_ops=0), PeerReport(2, lag_ops=lag_ops, lag_ms=lag_ms))
 
     view = judge([heard(standing(0, peers=peers)), heard(standing(1)), heard(standing(2))])
 
@@ -74,7 +74,7 @@ def walled(size, *walls):
 
     def peers(slot):
         others = [other for other in range(size) if other != slot]
-        return tuple(PeerStanding(one, is_connected=(slot, one) not in walls) for one in others)
+        return tuple(PeerReport(one, is_connected=(slot, one) not in walls) for one in others)
 
     return judge(
         [heard(standing(one, size=size, view=15, peers=peers(one))) for one in range(size)]

@@ -8,28 +8,28 @@ import errno
 import msgspec
 import pytest
 
-from fusee.admin.plans.init import CannotFound, carry_out, plan_abort, plan_founding
-from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_founding
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.errors import DirectoryRefused
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
-from fusee.io.wal.replica_open import open_member
+from fusee.io.wal.replica_open import open_replica_log
 from fusee.log import superblock as sb
 from fusee.log.superblock import BatchId
-from fusee.node.admin.bootstrap import BlankNode, Naming
+from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import (
-    AskStanding,
-    Found,
-    Founded,
+    BecomeLearner,
+    CreateGroup,
+    GetStatus,
+    GroupCreated,
     HandOver,
-    Learn,
-    No,
     Release,
     Released,
+    ReplicaCondition,
+    RequestRefusal,
     Reserve,
     Reserved,
-    Standing,
-    Status,
+    StatusReply,
 )
 from tests.support.aio import in_loop
 from tests.support.crash_device import CrashDevice, Death, Failure
@@ -58,24 +58,24 @@ class Blanks:
         for seed, device in zip(SEEDS, self.devices, strict=True):
             loaded = load_superblock(device)
             if loaded is None or not loaded[0].superblock.is_of_group:
-                me = Naming("orders", seed[:2], seed, "1.0.3")
-                self.nodes[seed] = BlankNode(device, me, Surroundings())
+                me = ReplicaIdentity("orders", seed[:2], seed, "1.0.3")
+                self.nodes[seed] = UninitializedNode(device, me, Environment())
 
     async def ask(self, address, question):
         await asyncio.sleep(0)  # Others may ask meanwhile.
         if address in self.nodes and not self.nodes[address].founded.done():
             answer = await self.nodes[address].answer(question)
-            if isinstance(answer, Founded):
+            if isinstance(answer, GroupCreated):
                 self.heads[address] = answer.head
             return answer
         superblock = self.superblock(address)  # As `MemberDesk` does it.
         if isinstance(question, Reserve):
             if (question.group_id, question.slot) != (superblock.group_id, superblock.slot):
-                return No("not_blank", "it belongs to a group already")
+                return RequestRefusal("not_blank", "it belongs to a group already")
             return Reserved(superblock.incarnation)
-        if isinstance(question, Found):
+        if isinstance(question, CreateGroup):
             assert question.members == superblock.members
-            return Founded(self.heads.get(address, BatchId()))
+            return GroupCreated(self.heads.get(address, BatchId()))
         return standing(
             superblock.slot,
             address=address,
@@ -90,8 +90,8 @@ class Blanks:
         return loaded[0].superblock
 
     async def look(self):
-        said = [(seed, await self.ask(seed, AskStanding())) for seed in SEEDS]
-        return [Heard(seed, one, 1, 1) for seed, one in said if isinstance(one, Standing)]
+        said = [(seed, await self.ask(seed, GetStatus())) for seed in SEEDS]
+        return [Reply(seed, one, 1, 1) for seed, one in said if isinstance(one, StatusReply)]
 
     async def found(self, fresh_id=FRESH, log_of=None):
         plan = plan_founding(SEEDS, await self.look(), fresh_id, log_of)
@@ -118,9 +118,9 @@ async def test_a_member_whose_log_was_removed_by_hand_has_no_identity_left():
     await blanks.found()
     del blanks.devices[1].content[sb.FILE]
     blanks.restart()
-    said = await blanks.ask(SEEDS[1], AskStanding())
+    said = await blanks.ask(SEEDS[1], GetStatus())
     assert (said.group_id, said.incarnation) == (b"", b"")
-    with pytest.raises(CannotFound, match="does not come back by init"):
+    with pytest.raises(InitRefused, match="does not come back by init"):
         await blanks.found()
 
 
@@ -129,10 +129,10 @@ async def test_a_learner_whose_log_was_removed_by_hand_has_no_identity_left():
     blanks = Blanks()
     reserved = await blanks.ask(SEEDS[1], Reserve(GROUP, 1))
     own = msgspec.structs.replace(table()[1], incarnation=reserved.incarnation)
-    assert await blanks.ask(SEEDS[1], Learn(GROUP, 1, table(), own)) == Founded()
+    assert await blanks.ask(SEEDS[1], BecomeLearner(GROUP, 1, table(), own)) == GroupCreated()
     del blanks.devices[1].content[sb.FILE]
     blanks.restart()
-    said = await blanks.ask(SEEDS[1], AskStanding())
+    said = await blanks.ask(SEEDS[1], GetStatus())
     assert (said.group_id, said.incarnation) == (b"", b"")
 
 
@@ -141,7 +141,7 @@ async def test_a_log_without_its_superblock_is_refused_and_waits_for_no_group():
     device = CrashDevice()
     device.create("segment-000000000001", (bytes(4096),))
     with pytest.raises(DirectoryRefused, match="log files but no superblock"):
-        BlankNode(device, Naming("orders", "r0", SEEDS[0], "1.0.3"), Surroundings())
+        UninitializedNode(device, ReplicaIdentity("orders", "r0", SEEDS[0], "1.0.3"), Environment())
 
 
 @pytest.mark.parametrize("fate", ["lost", "landed"])
@@ -188,7 +188,7 @@ async def test_a_command_that_ended_anywhere_is_finished_or_undone(calls):
     formatted = [device.size(sb.FILE) >= 0 for device in blanks.devices]
     assert sum(formatted) == max(0, calls - 3), "nobody is formatted before all are reserved"
     if any(formatted):
-        with pytest.raises(CannotFound, match="finish it with fusee cluster init"):
+        with pytest.raises(InitRefused, match="finish it with fusee cluster init"):
             plan_abort(SEEDS, await blanks.look())
     else:
         for one in plan_abort(SEEDS, await blanks.look()):
@@ -217,18 +217,18 @@ async def test_of_two_founders_at_once_one_is_stopped_at_the_first_replica():
 async def test_a_blank_replica_takes_only_the_table_it_was_reserved_for():
     blanks = Blanks()
     node = blanks.nodes[SEEDS[0]]
-    refused = [Found(GROUP, table()), HandOver(GROUP, 1, 2)]
+    refused = [CreateGroup(GROUP, table()), HandOver(GROUP, 1, 2)]
     assert [(await node.answer(one)).reason for one in refused] == ["not_reserved", "not_leading"]
     assert isinstance(await node.answer(Reserve(GROUP, 0)), Reserved)
     for question, reason in (
-        (Found(GROUP, table()), "bad_table"),
-        (Found(FRESH, table()), "reserved"),
+        (CreateGroup(GROUP, table()), "bad_table"),
+        (CreateGroup(FRESH, table()), "reserved"),
         (Reserve(FRESH, 0), "reserved"),
         (Reserve(GROUP, 1), "reserved"),
         (Release(FRESH), "reserved"),
     ):
         answer = await node.answer(question)
-        assert isinstance(answer, No)
+        assert isinstance(answer, RequestRefusal)
         assert answer.reason == reason
     assert blanks.devices[0].size(sb.FILE) < 0
 
@@ -238,8 +238,8 @@ async def test_who_is_in_the_table_already_does_not_learn_and_names_init():
     blanks = Blanks()
     reserved = await blanks.ask(SEEDS[2], Reserve(GROUP, 2))
     own = msgspec.structs.replace(table()[2], incarnation=reserved.incarnation)
-    answer = await blanks.ask(SEEDS[2], Learn(GROUP, 1, (*table()[:2], own), own))
-    assert isinstance(answer, No)
+    answer = await blanks.ask(SEEDS[2], BecomeLearner(GROUP, 1, (*table()[:2], own), own))
+    assert isinstance(answer, RequestRefusal)
     assert "fusee cluster init" in answer.text
     assert blanks.devices[2].size(sb.FILE) < 0
 
@@ -249,7 +249,7 @@ async def test_a_disk_that_fails_ends_the_blank_node():
     blanks = Blanks()
     blanks.devices[0].failure = Failure(1, errno.EIO)
     answer = await blanks.nodes[SEEDS[0]].answer(Reserve(GROUP, 0))
-    assert isinstance(answer, No)
+    assert isinstance(answer, RequestRefusal)
     assert answer.reason == "failed"
     with pytest.raises(OSError, match="injected"):
         await blanks.nodes[SEEDS[0]].founded
@@ -260,8 +260,8 @@ async def test_a_disk_that_fails_ends_the_blank_node():
 
 def blank(slot, /, **changes):
     seed = SEEDS[slot]
-    said = Standing("orders", f"r{slot}", seed, "1.0.3", Status.BLANK)
-    return Heard(seed, msgspec.structs.replace(said, **changes), 1, 1)
+    said = StatusReply("orders", f"r{slot}", seed, "1.0.3", ReplicaCondition.BLANK)
+    return Reply(seed, msgspec.structs.replace(said, **changes), 1, 1)
 
 
 def reserved_for(slot, **changes):
@@ -281,39 +281,43 @@ def reserved_for(slot, **changes):
         ([blank(0, group_id=GROUP), blank(1, group_id=FRESH), blank(2)], "more than one group"),
         ([blank(0, group_id=GROUP), blank(1, group_id=GROUP), blank(2)], "slots do not fit"),
         (
-            [blank(0), blank(1), Unheard(SEEDS[2], Trouble.NO_ANSWER, "no answer from r2", 1000)],
+            [
+                blank(0),
+                blank(1),
+                NoReply(SEEDS[2], PollFailure.NO_ANSWER, "no answer from r2", 1000),
+            ],
             "every replica is needed for this: no answer from r2",
         ),
         (
-            [blank(0), *(Heard(SEEDS[slot], standing(slot), 1, 1) for slot in (1, 2))],
+            [blank(0), *(Reply(SEEDS[slot], standing(slot), 1, 1) for slot in (1, 2))],
             "a replica that lost its directory does not come back by init",
         ),
     ],
 )
 def test_what_cannot_be_one_group_is_refused_with_a_reason(asked, text):
-    with pytest.raises(CannotFound, match=text):
+    with pytest.raises(InitRefused, match=text):
         plan_founding([one.address for one in asked], asked, FRESH)
 
 
 @pytest.mark.parametrize(("slot", "epoch"), [(1, 2), (0, 1)], ids=["later_epoch", "slot_0"])
 def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, epoch):
-    asked = [Heard(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
+    asked = [Reply(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
     asked[slot] = reserved_for(slot)
-    with pytest.raises(CannotFound, match=f"r{slot} may have been a member"):
+    with pytest.raises(InitRefused, match=f"r{slot} may have been a member"):
         plan_founding(SEEDS, asked, FRESH)
 
 
 def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
-    asked = [Heard(SEEDS[0], standing(0), 1, 1), reserved_for(1), reserved_for(2)]
-    with pytest.raises(CannotFound, match="r0 has been founded"):
+    asked = [Reply(SEEDS[0], standing(0), 1, 1), reserved_for(1), reserved_for(2)]
+    with pytest.raises(InitRefused, match="r0 has been founded"):
         plan_abort(SEEDS[1:], asked)
-    asked[0] = Heard(SEEDS[0], standing(0, group_id=FRESH), 1, 1)
+    asked[0] = Reply(SEEDS[0], standing(0, group_id=FRESH), 1, 1)
     assert plan_abort(SEEDS[1:], asked) == asked[1:]
 
 
 def test_an_abort_needs_the_answer_of_every_replica_that_the_code_names():
-    silent = Unheard(SEEDS[0], Trouble.NO_ANSWER, "no answer from r0", 1000)
-    with pytest.raises(CannotFound, match="every replica is needed for this: no answer from r0"):
+    silent = NoReply(SEEDS[0], PollFailure.NO_ANSWER, "no answer from r0", 1000)
+    with pytest.raises(InitRefused, match="every replica is needed for this: no answer from r0"):
         plan_abort(SEEDS[1:2], [silent, reserved_for(1, named=SEEDS), reserved_for(2)])
 
 
@@ -323,14 +327,14 @@ def test_an_abort_needs_the_answer_of_every_replica_that_the_code_names():
 @in_loop
 async def test_a_group_may_begin_with_the_log_of_an_engine_that_ran_alone():
     blanks, log = with_log(2)
-    with pytest.raises(CannotFound, match="fusee cluster init --from r2"):
+    with pytest.raises(InitRefused, match="fusee cluster init --from r2"):
         await blanks.found()
-    with pytest.raises(CannotFound, match="r1 has no log"):
+    with pytest.raises(InitRefused, match="r1 has no log"):
         plan_founding(SEEDS, [blank(0), blank(1), blank(2)], FRESH, "r1")
     members = await blanks.found(log_of="r2")
     assert [member.name for member in members] == ["r2", "r0", "r1"]
     assert members[0].incarnation == INCARNATION
-    opened = open_member(blanks.devices[2], submitter=InlineSubmitter(blanks.devices[2]))
+    opened = open_replica_log(blanks.devices[2], submitter=InlineSubmitter(blanks.devices[2]))
     assert opened.log.batches(1, 12, 1 << 20) == log
     for seed in SEEDS[:2]:
         unknown = blanks.superblock(seed).unknown

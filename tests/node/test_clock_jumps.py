@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.node.commit_log_base import EngineLog
+from fusee.node.commit_log_base import CommitLogBase
 
 YEAR_US = 365 * 86_400 * 1_000_000
 
@@ -24,9 +24,9 @@ class Set:
         self.passed_us += seconds * 1_000_000
 
 
-def opened() -> tuple[Set, EngineLog]:
+def opened() -> tuple[Set, CommitLogBase]:
     clock = Set()
-    log = EngineLog(clock, clock.wall_us() - 30 * 86_400_000_000)  # It was closed for a month.
+    log = CommitLogBase(clock, clock.wall_us() - 30 * 86_400_000_000)  # It was closed for a month.
     assert log.now_us() == clock.wall_us()
     return clock, log
 

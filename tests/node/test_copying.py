@@ -24,7 +24,7 @@ from fusee.offline.clone import copy_directory, copy_store, cover
 from fusee.offline.directory import closed_directory
 from fusee.offline.runs import read_runs
 from fusee.store.checkpoint.export import checkpoint_at
-from fusee.store.location import FILE, FilePlace
+from fusee.store.location import FILE, FileLocation
 from fusee.store.validation import open_database
 from fusee.vr.ready import Write
 from tests.node.test_offline import echo, fill
@@ -150,7 +150,7 @@ def test_damage_in_a_log_that_its_run_store_makes_up_for_costs_nothing(source, t
     place = log.log._content.log.place_of(marks[1].op)
     device.write(segment_name(place.segment), place.offset + BLOCK_SIZE, bytes(BLOCK_SIZE))
     device.close()
-    with closing(open_database(FilePlace(source), group_id, base_op=1)) as store:
+    with closing(open_database(FileLocation(source), group_id, base_op=1)) as store:
         store.apply(marks)
 
     with closed_directory(source) as device:

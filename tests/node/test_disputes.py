@@ -6,10 +6,10 @@ import asyncio
 
 from msgspec.structs import replace
 
-from fusee.node.admin.handler import MemberDesk
-from fusee.node.admin.handover import HandoverLine
+from fusee.node.admin.handler import AdminHandler
+from fusee.node.admin.handover import HandoverBridge
 from fusee.vr.checkpoint.store_duties import Made
-from fusee.wire.admin_messages import AskStanding
+from fusee.wire.admin_messages import GetStatus
 from sim.protocol.store import checkpoint_at
 from tests.node.groups import Desk, Group
 from tests.support.aio import in_loop
@@ -29,7 +29,7 @@ async def test_a_dispute_is_logged_once_and_shown_until_a_quorum_agrees(caplog):
     primary = group.primary()
     drifted, late = (desk for desk in group.desks if desk is not primary)
     node = primary.node
-    asked = MemberDesk(replica(NAMES[primary.slot]), node, HandoverLine(node, soon, soon))
+    asked = AdminHandler(replica(NAMES[primary.slot]), node, HandoverBridge(node, soon, soon))
 
     for _ in range(2):
         node.mark(1)
@@ -37,7 +37,7 @@ async def test_a_dispute_is_logged_once_and_shown_until_a_quorum_agrees(caplog):
         come_to_mark(primary)
         come_to_mark(drifted, content_id=b"another content.")
         assert caplog.text.count("run stores differ") == 1
-        assert (await asked.answer(AskStanding())).is_disputed
+        assert (await asked.answer(GetStatus())).is_disputed
 
     come_to_mark(late)
-    assert not (await asked.answer(AskStanding())).is_disputed
+    assert not (await asked.answer(GetStatus())).is_disputed

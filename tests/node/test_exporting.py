@@ -12,7 +12,7 @@ from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.export import choose, export_sample
 from fusee.record.kinds import SignalReceived, Status
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, SHARD_COUNT, RunLog
 
@@ -48,7 +48,7 @@ def test_a_run_that_has_yet_to_take_over_signals_is_left_out(tmp_path: Path) -> 
     log.start("a")
     log.add("a", SignalReceived(1, "go", "s", b"", log.now_us))
     log.go_on("a", unread=1)
-    store = open_database(MemoryPlace(), GROUP_ID, base_op=0)
+    store = open_database(MemoryLocation(), GROUP_ID, base_op=0)
     store.apply([log.seal()])
     copy_store(tmp_path / "data", store, Origin("copied", 5, GROUP_ID), SHARD_COUNT)
     store.close()

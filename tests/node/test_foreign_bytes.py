@@ -10,7 +10,7 @@ import msgspec
 
 from fusee.vr import messages
 from fusee.wire import admin_messages
-from fusee.wire.frame import FrameKind, encode_frame
+from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.session import Session, message_frame
 from tests.support.aio import in_loop
@@ -25,11 +25,11 @@ def streams(slot: int, view: int) -> list[bytes]:
     leave = message_frame(GROUP, messages.encode(messages.ExitView(epoch=1, view=view)))
     callers = [replica(name, group=OTHER) for name in "abc"]
     callers += [replica(name, life=7) for name in "abc"]
-    operator = encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
+    operator = encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))
     question = admin_messages.encode(admin_messages.HandOver(OTHER, view, (slot + 1) % 3))
     return [
         leave,
-        operator + encode_frame(FrameKind.REQUEST, question),
+        operator + encode_frame(WireFrameKind.REQUEST, question),
         *(Session(caller, None, wants=slot).take_output() + leave for caller in callers),
     ]
 

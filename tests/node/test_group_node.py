@@ -9,7 +9,7 @@ from fusee.engine.commit_log import Following, Leading, Pressure, Stopped
 from fusee.vr.checkpoint.store_duties import Ruined
 from fusee.vr.messages import ExitView, Prepare
 from fusee.vr.ready import Save, Write
-from fusee.vr.state import Timing
+from fusee.vr.state import ProtocolTiming
 from fusee.vr.status import Cause
 from tests.node.groups import MS, Group
 
@@ -242,7 +242,7 @@ def test_a_lead_that_went_round_while_nothing_was_written_makes_nobody_wait_long
     gone = group.desks[(primary.slot + 1) % 3]
     gone.is_up = False
     primary.node.hand_over(gone.slot)
-    group.times.run(3 * Timing().silence_ns // MS)
+    group.times.run(3 * ProtocolTiming().silence_ns // MS)
 
     assert group.primary() is not gone
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from fusee.node.admin.handover import HandoverLine
+from fusee.node.admin.handover import HandoverBridge
 from tests.node.groups import Group
 from tests.support.aio import in_loop
 
@@ -14,7 +14,7 @@ async def test_a_handover_does_not_join_that_of_an_earlier_view():
     group, soon = Group(), asyncio.get_running_loop().call_soon
     first = group.primary()
     second, third = (desk for desk in group.desks if desk is not first)
-    line, asked = HandoverLine(first.node, soon, soon), asyncio.Queue()
+    line, asked = HandoverBridge(first.node, soon, soon), asyncio.Queue()
     line.listen(lambda slot, grace_s, tell: asked.put_nowait(tell))
     earlier = asyncio.ensure_future(line.begin(second.slot, 3600))
     tell_late = await asked.get()

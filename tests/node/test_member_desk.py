@@ -11,30 +11,30 @@ from fusee.admin.plans.failover import outcome_of
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.group_view import State
 from fusee.admin.status.poll import ask
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.vr.status import Condition
 from fusee.wire.admin_messages import (
-    AskHistory,
-    AskStanding,
-    Begun,
-    CutOff,
+    BecomeLearner,
+    CreateGroup,
     Drain,
-    Found,
-    Founded,
+    GetStatus,
+    GetViewHistory,
     GiveUp,
+    GroupCreated,
     Grow,
     HandOver,
-    History,
-    Learn,
+    InterruptedStep,
     LeaveView,
-    No,
+    OperationStarted,
     Release,
     Replace,
     Replaced,
+    ReplicaCondition,
+    RequestRefusal,
     Reserve,
     Reserved,
-    Standing,
-    Status,
+    StatusReply,
+    ViewHistoryReply,
 )
 from tests.support.aio import in_loop, until
 from tests.support.node_threads import group, primary
@@ -47,12 +47,12 @@ async def said(member, question):
 
 async def look(replicas):
     """The group as `fusee cluster status` sees it."""
-    answers = await asyncio.gather(*(said(replica, AskStanding()) for replica in replicas))
-    assert all(isinstance(answer, Standing) for answer in answers)
+    answers = await asyncio.gather(*(said(replica, GetStatus()) for replica in replicas))
+    assert all(isinstance(answer, StatusReply) for answer in answers)
     asked = [
-        Heard(f"{answer.name}:7001", answer, 1, answer.at_us)
+        Reply(f"{answer.name}:7001", answer, 1, answer.at_us)
         for answer in answers
-        if isinstance(answer, Standing)
+        if isinstance(answer, StatusReply)
     ]
     view = judge(asked)
     assert view is not None
@@ -67,7 +67,7 @@ async def after(replicas, view):
 
 
 def test_what_a_node_can_be_in_has_a_word_on_the_wire():
-    assert set(Condition) <= {str(status) for status in Status}
+    assert set(Condition) <= {str(status) for status in ReplicaCondition}
 
 
 @in_loop
@@ -94,18 +94,18 @@ async def test_two_failovers_at_once_end_in_one_outcome_that_both_can_name():
         answers = await asyncio.gather(
             *(said(old, HandOver(GROUP, view, other.slot, by="anna")) for other in others)
         )
-        assert Begun() in answers
+        assert OperationStarted() in answers
         outcomes = await asyncio.gather(*(after(replicas, view) for _ in others))
         assert outcomes[0] == outcomes[1]
         assert outcomes[0].slot != old.slot
 
         late = await said(old, HandOver(GROUP, view, others[0].slot))
-        assert isinstance(late, No)
+        assert isinstance(late, RequestRefusal)
         assert late.reason == "other_view"
-        history = await said(replicas[outcomes[0].slot], AskHistory())
-        assert isinstance(history, History)
+        history = await said(replicas[outcomes[0].slot], GetViewHistory())
+        assert isinstance(history, ViewHistoryReply)
         assert history.views[-1].view == outcomes[0].view
-        while "handover" not in (begun := (await said(old, AskHistory())).views[-1]).cause:
+        while "handover" not in (begun := (await said(old, GetViewHistory())).views[-1]).cause:
             pass  # It is the last to hear of the next view.
         assert begun.by == "anna"
 
@@ -116,10 +116,10 @@ async def test_a_group_that_goes_on_gives_nothing_up():
         leader = await primary(replicas)
         await leader.commit(b"first")
         refused = await said(leader, GiveUp(GROUP, 1))
-        assert isinstance(refused, No)
+        assert isinstance(refused, RequestRefusal)
         assert refused.reason == "not_open"
         refused = await said(leader, GiveUp(b"another group...", 1))
-        assert isinstance(refused, No)
+        assert isinstance(refused, RequestRefusal)
         assert refused.reason == "other_group"
 
 
@@ -132,7 +132,7 @@ async def test_a_node_hands_over_though_its_engine_does_not_answer():
         view, target = old.thread.status().view, (old.slot + 1) % 3
         answer = await said(old, HandOver(GROUP, view, target, grace_ms=1))
 
-        assert isinstance(answer, Begun)
+        assert isinstance(answer, OperationStarted)
         assert "did not answer in time" in answer.note
         assert asked == [(target, 0.001)]
         assert (await after(replicas, view)).slot == target
@@ -142,7 +142,7 @@ async def test_a_node_hands_over_though_its_engine_does_not_answer():
 async def test_what_the_engine_cut_off_is_told_to_all_who_asked():
     async with group() as replicas:
         old = await primary(replicas)
-        cut_off = (CutOff("order-1/1", "charge"),)
+        cut_off = (InterruptedStep("order-1/1", "charge"),)
         asked = []
         old.thread.handovers.listen(lambda slot, grace_s, tell: asked.append(tell))
         view, answers = old.thread.status().view, []
@@ -153,7 +153,7 @@ async def test_what_the_engine_cut_off_is_told_to_all_who_asked():
         await until(lambda: bool(asked))
         asked[0](cut_off)
 
-        assert await asyncio.gather(*answers) == [Begun(cut_off)] * 2
+        assert await asyncio.gather(*answers) == [OperationStarted(cut_off)] * 2
         assert len(asked) == 1
 
 
@@ -161,9 +161,9 @@ async def test_what_the_engine_cut_off_is_told_to_all_who_asked():
 async def test_a_drained_replica_says_so_until_it_may_lead_again():
     async with group() as replicas:
         for is_drained in (True, False):
-            assert await said(replicas[1], Drain(GROUP, is_drained)) == Begun()
-            standing = await said(replicas[1], AskStanding())
-            assert isinstance(standing, Standing)
+            assert await said(replicas[1], Drain(GROUP, is_drained)) == OperationStarted()
+            standing = await said(replicas[1], GetStatus())
+            assert isinstance(standing, StatusReply)
             assert standing.is_drained is is_drained
 
 
@@ -177,10 +177,10 @@ async def test_a_quorum_of_backups_leaves_a_view_when_operators_ask_for_it():
         for replica in replicas:
             answer = await said(replica, LeaveView(GROUP, view))
             if replica is old:
-                assert isinstance(answer, No)
+                assert isinstance(answer, RequestRefusal)
                 assert answer.reason in ("leading", "other_view")
             else:
-                assert answer == Begun()
+                assert answer == OperationStarted()
         assert (await after(replicas, view)).slot != old.slot
 
 
@@ -193,9 +193,9 @@ async def test_a_quorum_of_backups_leaves_a_view_when_operators_ask_for_it():
         (Drain(b"another group!!!"), "other_group"),
         (Reserve(b"another group!!!", 0), "not_blank"),
         (Reserve(GROUP, 2), "not_blank"),
-        (Found(GROUP, ()), "not_blank"),
+        (CreateGroup(GROUP, ()), "not_blank"),
         (Release(GROUP), "not_blank"),
-        (Learn(GROUP, 1, members(), members(a=1)[0]), "not_blank"),
+        (BecomeLearner(GROUP, 1, members(), members(a=1)[0]), "not_blank"),
         (Replace(b"another group!!!", 1, members(b=1)[1]), "other_group"),
         (Replace(GROUP, 2, members(b=1)[1]), "other_epoch"),
         (Replace(GROUP, 1, replace(members(b=1)[1], name="a")), "bad_table"),
@@ -208,7 +208,7 @@ async def test_a_quorum_of_backups_leaves_a_view_when_operators_ask_for_it():
 async def test_a_member_refuses_what_was_decided_on_another_state(question, reason):
     async with group() as replicas:
         answer = await said(replicas[0], question)
-        assert isinstance(answer, No)
+        assert isinstance(answer, RequestRefusal)
         assert answer.reason == reason
 
 
@@ -223,7 +223,7 @@ async def test_what_is_so_already_needs_no_decision():
 async def test_a_member_answers_a_founding_that_goes_on_as_it_did_before():
     async with group() as replicas:
         assert await said(replicas[0], Reserve(GROUP, 0)) == Reserved(incarnation(0))
-        assert await said(replicas[0], Found(GROUP, members())) == Founded()
+        assert await said(replicas[0], CreateGroup(GROUP, members())) == GroupCreated()
 
 
 @in_loop
@@ -232,20 +232,20 @@ async def test_a_learner_that_does_not_come_is_waited_for_as_long_as_the_operato
         leader = await primary(replicas)
         new = replace(members(b=1)[1], address="127.0.0.1:1")
         answer = await said(leader, Replace(GROUP, 1, new, within_ms=50))
-        assert isinstance(answer, No)
+        assert isinstance(answer, RequestRefusal)
         assert (answer.reason, answer.text) == ("not_near", "b at 127.0.0.1:1 does not answer")
-        standing = await said(leader, AskStanding())
-        assert isinstance(standing, Standing)
+        standing = await said(leader, GetStatus())
+        assert isinstance(standing, StatusReply)
         assert standing.coming == ()
 
         # Hence nothing is in the way of another change.
         other = replace(members(c=1)[2], address="127.0.0.1:1")
         asking = asyncio.ensure_future(said(leader, Replace(GROUP, 1, other, within_ms=60_000)))
-        while not (standing := await said(leader, AskStanding())).coming:
+        while not (standing := await said(leader, GetStatus())).coming:
             pass
         assert standing.coming == (other,)
         refused = await said(leader, Replace(GROUP, 1, new))
-        assert isinstance(refused, No)
+        assert isinstance(refused, RequestRefusal)
         assert refused.reason == "changing"
         asking.cancel()
 

@@ -10,13 +10,13 @@ import pytest
 from fusee.base.errors import EngineStopped
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import wake_loop
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.batch import sections
 from fusee.log.segment import SegmentSizes
-from fusee.node.replica_log_driver import MemberLog
+from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.record.group import decode_section, encode_group
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
@@ -33,21 +33,21 @@ class Directories:
 
     def __init__(self, path) -> None:
         measured = calibrate(path)
-        self.logs: list[MemberLog] = []
+        self.logs: list[ReplicaLogDriver] = []
         self._method, self._flush_ns = measured.method, measured.flush_ns
         self._paths = [path / str(slot) for slot in range(3)]
         for slot, directory in enumerate(self._paths):
             directory.mkdir()
             device = self._device(slot)
-            format_directory(device, new_member(Founded(GROUP), members(), slot), now_us=0)
+            format_directory(device, new_member(BootstrapPoint(GROUP), members(), slot), now_us=0)
             device.close()
 
     def _device(self, slot) -> FileDevice:
         return FileDevice(self._paths[slot], self._method, self._flush_ns)
 
-    def __call__(self, slot, wake) -> MemberLog:
-        device, around = self._device(slot), Surroundings()
-        self.logs.append(MemberLog(device, around, wake, lambda is_low: None, sizes=SMALL))
+    def __call__(self, slot, wake) -> ReplicaLogDriver:
+        device, around = self._device(slot), Environment()
+        self.logs.append(ReplicaLogDriver(device, around, wake, lambda is_low: None, sizes=SMALL))
         return self.logs[-1]
 
 
@@ -67,9 +67,11 @@ def names_in(batches) -> list[str]:
 @in_loop
 async def test_a_failure_that_nobody_waits_for_is_raised_at_the_next_look():
     disk = Disk()
-    format_directory(SimDevice(disk), new_member(Founded(GROUP), members(), 0), now_us=0)
+    format_directory(SimDevice(disk), new_member(BootstrapPoint(GROUP), members(), 0), now_us=0)
     device = SimDevice(disk)
-    log = MemberLog(device, Surroundings(), wake_loop(get_running_loop()), lambda is_low: None)
+    log = ReplicaLogDriver(
+        device, Environment(), wake_loop(get_running_loop()), lambda is_low: None
+    )
     log.look()
     device.fail_after(0, Random(1))
     log.storage.submit_seal(lambda error: None)

@@ -11,7 +11,7 @@ import pytest
 
 from fusee.engine.commit_log import Following, Leading, Stopped
 from fusee.io.host.clock import SystemClock
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from tests.embed.test_few_threads import no_more_threads
 from tests.support.aio import in_loop
 from tests.support.node_threads import SHARD, Member, group, primary
@@ -74,7 +74,7 @@ class FailingClock(SystemClock):
 @in_loop
 async def test_a_tick_that_raises_ends_the_node_and_is_told():
     clock = FailingClock()
-    member = Member(0, surroundings=Surroundings(clock))
+    member = Member(0, surroundings=Environment(clock))
     await member.open()
     clock.fails = ArithmeticError("what nobody has foreseen")
     async with asyncio.timeout(300):

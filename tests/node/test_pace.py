@@ -8,11 +8,11 @@ import pytest
 
 from fusee.vr.announcements import Announcement, limit_right_to_act
 from fusee.vr.messages import Commit
-from fusee.vr.state import Timing
+from fusee.vr.state import ProtocolTiming
 from tests.node.groups import MS, Desk, Group
 
 
-def at_rest(timing: Timing) -> tuple[Desk, Desk, Desk]:
+def at_rest(timing: ProtocolTiming) -> tuple[Desk, Desk, Desk]:
     """Return the primary and the backups of a group that has been idle for a second."""
     group = Group(timing=timing)
     group.connect()
@@ -27,7 +27,7 @@ def at_rest(timing: Timing) -> tuple[Desk, Desk, Desk]:
 
 @pytest.fixture
 def desks() -> tuple[Desk, Desk, Desk]:
-    return at_rest(Timing())
+    return at_rest(ProtocolTiming())
 
 
 def heartbeat_gaps_ms(primary: Desk, backup: Desk, for_ms: int) -> set[int]:
@@ -46,7 +46,7 @@ def flow(primary: Desk, batches: int) -> None:
 
 @pytest.mark.parametrize(("silence_ms", "gap_ms"), [(150, 15), (1_000, 100), (30_000, 100)])
 def test_heartbeats_at_rest_follow_the_silence_timeout(silence_ms, gap_ms):
-    timing = Timing(silence_ns=silence_ms * MS, quorum_ns=silence_ms * MS * 2 // 3)
+    timing = ProtocolTiming(silence_ns=silence_ms * MS, quorum_ns=silence_ms * MS * 2 // 3)
     primary, backup, _ = at_rest(timing)
 
     assert heartbeat_gaps_ms(primary, backup, 1_000) == {gap_ms}
@@ -161,7 +161,7 @@ def test_a_silent_primary_is_replaced_as_soon_as_the_timeouts_have_passed(desks)
     times.run(900)
     primary.group.primary(but=primary.slot)
 
-    slower_timeout_ns = Timing().silence_ns * 7 // 6
+    slower_timeout_ns = ProtocolTiming().silence_ns * 7 // 6
     assert slower_timeout_ns < times.now_ns - heard_ns < slower_timeout_ns + 15 * MS
 
 

@@ -7,7 +7,7 @@ import pytest
 from fusee.base.checksum import hash128
 from fusee.log.batch import BatchKind
 from fusee.log.superblock import Checkpoint
-from fusee.node.checkpoint_worker import StoreLine
+from fusee.node.checkpoint_worker import CheckpointWorker
 from fusee.vr.checkpoint.store_duties import (
     Build,
     Collect,
@@ -63,7 +63,7 @@ def shelf_of(desk: Desk) -> Shelf:
     node, times = desk.node, desk.group.times
     node.replica.state.limits = Limits(kept_batches=0)  # Who is late asks the disks.
     shelf = Shelf(desk.storage.disk.store)
-    node.store = StoreLine(
+    node.store = CheckpointWorker(
         shelf,
         lambda call: times.later(DISK_NS, call),
         lambda call: times.later(1, call),
@@ -139,7 +139,7 @@ def test_a_mark_is_ordered_once_and_carries_nothing(group):
 
 def test_what_befalls_a_store_that_has_been_replaced_is_not_said_of_the_next_one():
     heard, waiting = [], []
-    line = StoreLine(
+    line = CheckpointWorker(
         Shelf(MemberStore()), waiting.append, waiting.append, heard.append, heard.append
     )
     line.carry_out([Use(Checkpoint(7))])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from fusee.node.status import Watched
+from fusee.node.status import StatusTracker
 from fusee.vr.reconfig import epochs
 from fusee.vr.status import Condition
 from sim import scenarios
@@ -20,7 +20,7 @@ def test_a_replica_says_how_it_stands_at_each_moment_of_taking_another_slot():
         if event == "call" and caller.f_code.co_filename == epochs.__file__:
             state = caller.f_locals.get("state")
             if state is not None:
-                seen.add(Watched(state, Times()).status().condition)
+                seen.add(StatusTracker(state, Times()).status().condition)
 
     before = sys.getprofile()
     sys.setprofile(look)

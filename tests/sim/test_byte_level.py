@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.standalone import Recovered
+from fusee.io.wal.standalone import RecoveryReport
 from fusee.log.segment import segment_number
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import InFlight, SimDevice
@@ -121,7 +121,7 @@ class AckTooEarly(World):
 class DropsTheLast(World):
     """A recovery that leaves the last batch out."""
 
-    def open_on(self, device, submitter, found) -> Recovered:
+    def open_on(self, device, submitter, found) -> RecoveryReport:
         recovered = super().open_on(device, submitter, found)
         del found[2:3]
         return recovered
@@ -130,7 +130,7 @@ class DropsTheLast(World):
 class ChangesContent(World):
     """A recovery that hands out a batch that was never written so."""
 
-    def open_on(self, device, submitter, found) -> Recovered:
+    def open_on(self, device, submitter, found) -> RecoveryReport:
         recovered = super().open_on(device, submitter, found)
         if found:
             found[0] = msgspec.structs.replace(found[0], data=found[0].data + b"x")
@@ -138,7 +138,7 @@ class ChangesContent(World):
 
 
 class RefusesForNothing(World):
-    def open_on(self, device, submitter, found) -> Recovered:
+    def open_on(self, device, submitter, found) -> RecoveryReport:
         recovered = super().open_on(device, submitter, found)
         if recovered.superblock.boot_count == 4:
             raise DirectoryRefused("just so")
@@ -146,7 +146,7 @@ class RefusesForNothing(World):
 
 
 class ForgetsPromises(World):
-    def open_on(self, device, submitter, found) -> Recovered:
+    def open_on(self, device, submitter, found) -> RecoveryReport:
         recovered = super().open_on(device, submitter, found)
         older = msgspec.structs.replace(recovered.superblock, view=0, log_view=0)
         return msgspec.structs.replace(recovered, superblock=older)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from msgspec.structs import replace
 
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory, load_superblock, save_superblock
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId
@@ -120,7 +120,7 @@ def test_a_node_that_knows_of_less_than_before_is_a_violation(play):
 def test_an_empty_disk_in_the_name_of_a_lost_one_is_a_violation(play):
     lost = play.backup()
     lost.lose_disk()
-    as_founded = new_member(Founded(GROUP), lost.members, lost.slot)
+    as_founded = new_member(BootstrapPoint(GROUP), lost.members, lost.slot)
     format_directory(SimDevice(lost.disk), as_founded, now_us=0)
     play.group.witness.promises.look_at(lost)
 
@@ -172,7 +172,7 @@ def test_two_first_tables_are_a_violation(play):
     other = play.backup()
     other.lose_disk()
     members = tuple(replace(one, incarnation=one.name.encode() * 8) for one in other.members)
-    format_directory(SimDevice(other.disk), new_member(Founded(GROUP), members, 0), now_us=0)
+    format_directory(SimDevice(other.disk), new_member(BootstrapPoint(GROUP), members, 0), now_us=0)
     play.group.witness.promises.look_at(other)
 
     assert "founded with other members" in blamed(play)

@@ -7,7 +7,7 @@ from itertools import count, islice
 import pytest
 
 from fusee.log.batch import build_batch
-from fusee.log.superblock import BatchId, Unknown
+from fusee.log.superblock import BatchId, UncertainOps
 from fusee.testing.world.outcome import Verdict
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import NOTHING
@@ -74,12 +74,14 @@ def test_a_batch_in_doubt_is_known_by_an_older_log_that_has_the_start_of_the_vie
     second = build_batch(GROUP, 1, 1, 2, BATCH.hash, 0, 0, [(0, b"b")])
     older = MemberDisk(view=2, log_view=1, frames=[Frame(BATCH), Frame(second)])
     older.rot(1)
-    newest = MemberDisk(view=2, log_view=2, vouch=older.id_at(2), unknown=Unknown(1, 2, 2))
+    newest = MemberDisk(view=2, log_view=2, vouch=older.id_at(2), unknown=UncertainOps(1, 2, 2))
 
     assert stop_op([older, newest, MemberDisk()], UNDECIDED) == 1
 
 
 def test_where_nothing_names_a_batch_that_a_view_began_with_any_older_one_may_be_it():
-    newest = MemberDisk(view=2, log_view=2, vouch=BatchId(2, b"2" * 16), unknown=Unknown(1, 2, 2))
+    newest = MemberDisk(
+        view=2, log_view=2, vouch=BatchId(2, b"2" * 16), unknown=UncertainOps(1, 2, 2)
+    )
 
     assert stop_op([disk_with("damaged"), newest, MemberDisk()], UNDECIDED) == 1

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log import superblock as sb
 from fusee.log.segment import segment_name
 from fusee.testing.checkers.recovery_oracle import Forecast, forecast
@@ -37,7 +37,7 @@ class Log:
             self.log.submit(batch, self.log.durable_op, lambda error: None)
 
     def open_on(self, device, found):
-        return FileLog.open(
+        return StandaloneLog.open(
             device,
             submitter=InlineSubmitter(device),
             on_batch=found.append,

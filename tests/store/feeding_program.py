@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from random import Random
 
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
@@ -32,7 +32,7 @@ def written_log() -> RunLog:
 
 def main() -> None:
     batches, random = written_log().batches, Random(sys.argv[2])
-    database = open_database(FilePlace(Path(sys.argv[1])), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(Path(sys.argv[1])), GROUP_ID, base_op=0)
     print("ready", flush=True)
     while (applied := database.state.applied_op) < len(batches):
         size = random.randrange(1, 12)

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.store.location import FILE, FilePlace
-from fusee.store.read_only_copy import CopiedPlace
+from fusee.store.location import FILE, FileLocation
+from fusee.store.read_only_copy import CopyLocation
 from fusee.store.validation import open_database, read_state
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
@@ -27,11 +27,11 @@ def test_what_is_in_the_wal_only_is_copied_too(tmp_path: Path) -> None:
     log = RunLog()
     log.start("a")
     log.seal()
-    store = open_database(FilePlace(tmp_path), GROUP_ID, base_op=0)
+    store = open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)
     store.apply(log.batches)
     before = files_of(tmp_path)
 
-    copy = CopiedPlace(tmp_path, FILE).connect()
+    copy = CopyLocation(tmp_path, FILE).connect()
 
     assert files_of(tmp_path) == before
     assert contents(copy) == contents(store.connection)
@@ -43,14 +43,14 @@ def test_a_copy_leaves_nothing_behind_and_can_be_written(
 ) -> None:
     log = RunLog()
     log.start("a")
-    store = open_database(FilePlace(tmp_path), GROUP_ID, base_op=0)
+    store = open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)
     store.apply([log.seal()])
     store.close()
     log.start("b")
     temporary = tmp_path_factory.mktemp("temporary")  # The usual one is everybody's.
     monkeypatch.setattr(tempfile, "tempdir", str(temporary))
 
-    copy = open_database(CopiedPlace(tmp_path, FILE), GROUP_ID, base_op=1)
+    copy = open_database(CopyLocation(tmp_path, FILE), GROUP_ID, base_op=1)
     copy.apply([log.seal()], is_savepoint=True)
 
     assert list(temporary.iterdir()) == []
@@ -62,11 +62,11 @@ def copied_at_last(directory: Path) -> sqlite3.Connection:
     """Copy a store whose writes will end, though it may change faster than it can be copied."""
     while True:
         with suppress(DirectoryRefused):
-            return CopiedPlace(directory, FILE).connect()
+            return CopyLocation(directory, FILE).connect()
 
 
 def test_a_copy_is_of_one_moment_however_much_is_written_meanwhile(tmp_path: Path) -> None:
-    writer = FilePlace(tmp_path).connect()
+    writer = FileLocation(tmp_path).connect()
     writer.executescript(
         "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 20;"
         "CREATE TABLE cells (place INTEGER PRIMARY KEY, value INTEGER, filling BLOB);"
@@ -108,8 +108,8 @@ def test_what_is_no_database_stays_as_it_is(tmp_path: Path) -> None:
     before = files_of(tmp_path)
 
     with pytest.raises(DirectoryRefused, match="not a database"):
-        open_database(CopiedPlace(tmp_path, FILE), GROUP_ID, base_op=1)
+        open_database(CopyLocation(tmp_path, FILE), GROUP_ID, base_op=1)
     with pytest.raises(sqlite3.DatabaseError):
-        CopiedPlace(tmp_path, FILE).connect()
+        CopyLocation(tmp_path, FILE).connect()
 
     assert files_of(tmp_path) == before

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.store.checkpoint.export import CHUNK_BYTES, Builder, content_id, read_chunks
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -103,7 +103,7 @@ def test_another_programs_bytes_are_refused() -> None:
 
 
 def test_a_store_goes_on_while_chunks_of_it_are_read(tmp_path: Path, large: RunLog) -> None:
-    place = FilePlace(tmp_path)
+    place = FileLocation(tmp_path)
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply(large.batches[:20])
     copying = place.connect()

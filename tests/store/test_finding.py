@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import BadQuery, EngineError
-from fusee.engine.list_types import Wanted
+from fusee.engine.list_types import ListRequest
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.group import DESCRIBES, STARTS
 from fusee.record.kinds import Described, Started, Status
@@ -30,9 +30,9 @@ from fusee.search.expressions import (
     Value,
     text_of,
 )
-from fusee.store.location import FilePlace, MemoryPlace
+from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.reader import Reader
-from fusee.store.search.executor import Finder
+from fusee.store.search.executor import SearchExecutor
 from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, T0, Known, RunLog, request_of
 from tests.support.queries import COMPARE, conditions_of, matches
@@ -146,10 +146,10 @@ class Story:
         for spec in (first, *runs):
             self._tell(spec)
         self.log.seal()
-        place = MemoryPlace()
+        place = MemoryLocation()
         open_database(place, GROUP_ID, base_op=0).apply(self.log.batches)
         self.connection = place.connect()
-        self.finder = Finder(self.connection, rare_runs, code=CODE)
+        self.finder = SearchExecutor(self.connection, rare_runs, code=CODE)
 
     def _tell(self, spec: Spec) -> None:
         log = self.log
@@ -197,7 +197,7 @@ class Story:
         found: list[tuple[str, int]] = []
         cursor = None
         while True:
-            page = self.finder.find(Wanted(query, limit, cursor), self.held, self.log.now_us)
+            page = self.finder.find(ListRequest(query, limit, cursor), self.held, self.log.now_us)
             assert len(page.rows) <= limit
             found += [(row.id, row.ordinal) for row in page.rows]
             cursor = page.cursor
@@ -254,7 +254,7 @@ def test_a_count_has_each_run_that_matches_in_one_group(
     wanted = Counter(value and value.value for value in (row[group] for row in rows))
 
     query = text_of(Search(condition, group=Field(group)))
-    counted = story.finder.count(Wanted(query), story.held, story.log.now_us)
+    counted = story.finder.count(ListRequest(query), story.held, story.log.now_us)
 
     assert counted.total == len(rows)
     assert counted.groups == wanted
@@ -274,20 +274,20 @@ def test_open_runs_are_held_whose_code_is_known_to_be_missing(
     a = Spec("a", "v", "2", {}, {}, Status.RUNNING, None, 1, True)
     runs = [a, a._replace(id="b", held="decode"), a._replace(id="c", status=Status.FAILED)]
     story = Story(runs, rare_runs=1000)
-    finder = Finder(story.connection, code=code)
+    finder = SearchExecutor(story.connection, code=code)
 
     def listed(query: str) -> dict[str, str | None]:
-        return {row.id: row.held for row in finder.find(Wanted(query), story.held, 0).rows}
+        return {row.id: row.held for row in finder.find(ListRequest(query), story.held, 0).rows}
 
     assert listed("held IS NOT NULL") == listed("held IN ('no-code', 'decode')") == reasons
     assert listed("held = 'decode'") == {"b": "decode"}
     assert listed("held IS NULL") == dict.fromkeys(set("abcz") - set(reasons))
-    groups = finder.count(Wanted("GROUP BY held"), story.held, 0).groups
+    groups = finder.count(ListRequest("GROUP BY held"), story.held, 0).groups
     assert groups == Counter(map(reasons.get, "abcz"))
 
 
 def test_a_run_that_is_deleted_cannot_be_found_by_its_attributes() -> None:
-    place = MemoryPlace()
+    place = MemoryLocation()
     log = RunLog()
     log.ordinals["a"] = 1
     log.runs["a", 1] = Known((0, T0), 0)
@@ -303,37 +303,37 @@ def test_a_run_that_is_deleted_cannot_be_found_by_its_attributes() -> None:
 def test_a_cursor_goes_on_with_its_own_query_only() -> None:
     runs = [Spec(c, "w", "1", {}, {}, Status.RUNNING, None, 1, True) for c in ("a", "b", "c")]
     story = Story(runs, rare_runs=1000)
-    page = story.finder.find(Wanted("status = 'running'", 2), {}, 0)
+    page = story.finder.find(ListRequest("status = 'running'", 2), {}, 0)
     assert [row.id for row in page.rows] == ["c", "b"]
 
-    same = story.finder.find(Wanted("status='running'", 2, page.cursor), {}, 0)
+    same = story.finder.find(ListRequest("status='running'", 2, page.cursor), {}, 0)
 
     assert [row.id for row in same.rows] == ["a", "z"]
     assert same.cursor is None
     with pytest.raises(BadQuery, match="belongs to another query"):
-        story.finder.find(Wanted("status = 'failed'", 2, page.cursor), {}, 0)
+        story.finder.find(ListRequest("status = 'failed'", 2, page.cursor), {}, 0)
     with pytest.raises(BadQuery, match="no cursor"):
-        story.finder.find(Wanted("status = 'running'", 2, "what"), {}, 0)
+        story.finder.find(ListRequest("status = 'running'", 2, "what"), {}, 0)
 
 
 @pytest.mark.parametrize("query", ["Total >= 0", "Total >= 0 ORDER BY Total"])
 def test_a_list_may_go_on_when_no_run_has_its_attribute_any_more(query: str) -> None:
     story = Story([Spec("a", "w", "1", ALL_KEYS, {}, Status.RUNNING, None, 1, True)], 1000)
-    page = story.finder.find(Wanted(query, 1), {}, 0)
+    page = story.finder.find(ListRequest(query, 1), {}, 0)
     story.connection.execute("DELETE FROM runs")
 
-    rest = story.finder.find(Wanted(query, 1, page.cursor), {}, 0)
+    rest = story.finder.find(ListRequest(query, 1, page.cursor), {}, 0)
 
     assert (rest.rows, rest.cursor) == ([], None)
     with pytest.raises(BadQuery, match="no run has 'Total'"):
-        story.finder.find(Wanted(query, 1), {}, 0)
+        story.finder.find(ListRequest(query, 1), {}, 0)
 
 
-def plan_of(story: Story, ask: Callable[[Wanted, Any, int], object], query: str) -> str:
+def plan_of(story: Story, ask: Callable[[ListRequest, Any, int], object], query: str) -> str:
     """Return how SQLite looks for the runs of a query."""
     statements: list[str] = []
     story.connection.set_trace_callback(statements.append)
-    ask(Wanted(query), {}, story.log.now_us)
+    ask(ListRequest(query), {}, story.log.now_us)
     story.connection.set_trace_callback(None)
     *_, last, _ = statements  # Behind it the moment ends.
     plan = story.connection.execute(f"EXPLAIN QUERY PLAN {last}").fetchall()
@@ -360,21 +360,21 @@ def test_a_disk_that_fails_is_named_and_the_next_question_is_answered(tmp_path: 
     for name in "ab":
         log.start(name)
         log.work(name, b"x" * 5000)
-    place = FilePlace(tmp_path)
+    place = FileLocation(tmp_path)
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([log.seal()])
-    finder, index = Finder(place.connect()), Reader(place.connect(), database.state)
+    finder, index = SearchExecutor(place.connect()), Reader(place.connect(), database.state)
     wal = tmp_path / "runs.db-wal"
     written = wal.read_bytes()
     os.truncate(wal, 100)
 
     with pytest.raises(EngineError, match="cannot be read: disk I/O error"):
-        finder.find(Wanted(), {}, 0)
+        finder.find(ListRequest(), {}, 0)
     with pytest.raises(EngineError, match="cannot be read: disk I/O error"):
         index.find("a")
 
     wal.write_bytes(written)
-    assert [row.id for row in finder.find(Wanted(), {}, 0).rows] == ["b", "a"]
+    assert [row.id for row in finder.find(ListRequest(), {}, 0).rows] == ["b", "a"]
     assert index.find("a") is not None
     finder.close()
     index.close()

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import BadQuery, EngineError
 from fusee.base.limits import QUERY_DEPTH_MAX
-from fusee.engine.list_types import Wanted
+from fusee.engine.list_types import ListRequest
 from fusee.record.kinds import Status
 from fusee.search.cursor import cursor_text, read_cursor
 from fusee.search.parser import parse
@@ -23,10 +23,10 @@ from tests.store.test_finding import ALL_KEYS, Spec, Story
 def test_a_cursor_with_values_that_no_list_returns_is_none(forged: dict[str, Any]) -> None:
     story = Story([Spec("a", "w", "1", ALL_KEYS, {}, Status.RUNNING, None, 1, True)], 1000)
     query = "started < now + 100000d ORDER BY Total"
-    cursor = read_cursor(str(story.finder.find(Wanted(query, 1), {}, 0).cursor), parse(query))
+    cursor = read_cursor(str(story.finder.find(ListRequest(query, 1), {}, 0).cursor), parse(query))
 
     with pytest.raises(BadQuery, match="is no cursor"):
-        story.finder.find(Wanted(query, 1, cursor_text(replace(cursor, **forged))), {}, 0)
+        story.finder.find(ListRequest(query, 1, cursor_text(replace(cursor, **forged))), {}, 0)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_a_query_is_answered_down_to_the_last_level_that_is_allowed(
     story = Story([Spec("a", "w", "1", ALL_KEYS, {}, Status.RUNNING, None, 1, True)], 1000)
     query = nested(level, test, forks)
 
-    total = story.finder.count(Wanted(f"{query} GROUP BY held"), {}, story.log.now_us).total
+    total = story.finder.count(ListRequest(f"{query} GROUP BY held"), {}, story.log.now_us).total
 
     for order in ("", " ORDER BY Total", " ORDER BY closed"):
         assert len(story.listed(query + order, 1)) == total
@@ -86,9 +86,9 @@ def test_wherever_a_question_is_broken_off_the_next_one_is_answered(where: str) 
 
     story.connection.set_trace_callback(begins)
     with suppress(EngineError):
-        story.finder.count(Wanted(), {}, 0)
+        story.finder.count(ListRequest(), {}, 0)
     story.connection.set_trace_callback(None)
 
     assert len(breaks) < 2
     assert not story.connection.in_transaction
-    assert story.finder.count(Wanted(), {}, 0).total == 1
+    assert story.finder.count(ListRequest(), {}, 0).total == 1

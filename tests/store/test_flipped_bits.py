@@ -19,7 +19,7 @@ from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.failures import is_damage
 from fusee.store.index_check import INDEXES
 from fusee.store.reader import Reader
-from fusee.store.scrubber import Scrubbing
+from fusee.store.scrubber import StoreScrubber
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -106,7 +106,7 @@ def scrubbed(connection):
     """Return whether a pass over all rows finds damage."""
     found = []
     clock = SimpleNamespace(monotonic_ns=count(step=10**9).__next__)
-    scrubbing = Scrubbing(connection, clock, no_pause, found.append)
+    scrubbing = StoreScrubber(connection, clock, no_pause, found.append)
     for _ in range(3):
         scrubbing.look()
     return bool(found)

@@ -10,7 +10,7 @@ from contextlib import closing
 
 import pytest
 
-from fusee.store.location import FILE, FilePlace
+from fusee.store.location import FILE, FileLocation
 from fusee.store.validation import open_database
 from sim.store.run_log import GROUP_ID, RunLog
 
@@ -44,12 +44,12 @@ def macos(monkeypatch):
 
 @pytest.fixture
 def database(tmp_path):
-    with closing(open_database(FilePlace(tmp_path), GROUP_ID, base_op=0)) as opened:
+    with closing(open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)) as opened:
         yield opened
 
 
 def test_every_connection_asks_sqlite_for_full_flushes(tmp_path, database):
-    with closing(FilePlace(tmp_path).connect()) as reader:
+    with closing(FileLocation(tmp_path).connect()) as reader:
         for connection in (database.connection, reader):
             assert connection.execute("PRAGMA fullfsync").fetchone() == (1,)
 
@@ -81,6 +81,6 @@ def test_a_renewed_wal_is_flushed_before_its_directory(tmp_path, database, macos
     for name in (FILE, WAL):
         shutil.copy(tmp_path / name, killed)
 
-    FilePlace(killed).renew_wal()
+    FileLocation(killed).renew_wal()
 
     assert macos.flushed == [(killed / WAL).stat().st_ino, killed.stat().st_ino]

@@ -9,14 +9,14 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, Overloaded, RunStoreDamaged, StorageFull
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.applier import MARK_S, RETRY_S, SAVEPOINT_S, Keeper
+from fusee.store.applier import MARK_S, RETRY_S, SAVEPOINT_S, BatchApplier
 from fusee.store.lag import PACE_S, PACE_S_MAX
 from fusee.store.reader import Reader
 from fusee.store.validation import open_database
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.scheduler import Scheduler
 from fusee.testing.world.store_disk import StoreDisk
-from fusee.testing.world.threads import SimAside
+from fusee.testing.world.threads import SimBackgroundJob
 from sim.store.run_log import GROUP_ID, RunLog
 
 if TYPE_CHECKING:
@@ -43,13 +43,13 @@ class Kept:
         self.read_error: Exception | None = None
         loop = HostLoop(self.scheduler, pytest.fail, lambda: None)
         opened = open_database(self.disk, GROUP_ID, base_op=0)
-        self.keeper = Keeper(
+        self.keeper = BatchApplier(
             opened if database is None else database(opened),
             Reader(self.disk.connect(), opened.state),
             loop=loop,
             wake=loop.call_soon_threadsafe,
             clock=self,
-            run_aside=lambda work, name: SimAside(self.scheduler, apply_us, work),
+            run_aside=lambda work, name: SimBackgroundJob(self.scheduler, apply_us, work),
             read=self.read,
             on_savepoint=lambda op, batch_hash: self.saved.append(op),
             at_mark=lambda state: self.marks.append(state.applied_op),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID
@@ -34,7 +34,7 @@ def test_a_killed_store_is_whole_and_goes_on(tmp_path: Path) -> None:
                 told = line.strip()
             child.kill()
 
-        database = open_database(FilePlace(tmp_path), GROUP_ID, base_op=0)
+        database = open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)
         found = contents(database.connection)
         database.close()
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
-from fusee.store.location import FILE, FilePlace, file_of
+from fusee.store.location import FILE, FileLocation, file_of
 from fusee.store.reader import Reader
 from fusee.store.schema import SCHEMA_VERSION
 from fusee.store.validation import doubt, open_database
@@ -36,7 +36,7 @@ def log() -> RunLog:
 @pytest.fixture
 def directory(tmp_path: Path, log: RunLog) -> Path:
     """A directory with a store of the log."""
-    database = open_database(FilePlace(tmp_path), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)
     database.apply(log.batches)
     database.close()
     return tmp_path
@@ -70,7 +70,7 @@ def change(directory: Path, statement: str) -> None:
 
 
 def applied_op(directory: Path, base_op: int = 0) -> int:
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=base_op)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=base_op)
     database.close()
     return database.state.applied_op
 
@@ -96,7 +96,7 @@ def spoil(directory: Path, how: str) -> None:
             change(directory, "UPDATE state SET value = CAST(value || x'00' AS BLOB)")
         case _:
             path.unlink()
-            open_database(FilePlace(directory), OTHER_GROUP, base_op=0).close()
+            open_database(FileLocation(directory), OTHER_GROUP, base_op=0).close()
 
 
 SPOILT = {
@@ -155,7 +155,7 @@ def test_a_file_that_cannot_be_opened_is_left_as_it_is(directory: Path) -> None:
 
 
 def test_a_store_of_another_history_is_doubted(directory: Path, log: RunLog) -> None:
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=0)
     database.close()
 
     assert doubt(database.state, log.batches[0].hash) == ""
@@ -163,7 +163,7 @@ def test_a_store_of_another_history_is_doubted(directory: Path, log: RunLog) -> 
     assert "batch 1 that the log does not have" in why
     assert doubt(database.state, bytes(16)) == why
 
-    anew = open_database(FilePlace(directory), GROUP_ID, base_op=0, doubt=why)
+    anew = open_database(FileLocation(directory), GROUP_ID, base_op=0, doubt=why)
     anew.close()
     assert anew.state.applied_op == 0
 
@@ -180,7 +180,7 @@ def test_a_store_of_another_history_is_doubted(directory: Path, log: RunLog) -> 
 )
 def test_a_changed_row_is_noticed_when_it_is_read(directory: Path, damage: str) -> None:
     change(directory, damage)
-    place = FilePlace(directory)
+    place = FileLocation(directory)
     database = open_database(place, GROUP_ID, base_op=0)
     index = Reader(place.connect(), database.state)
 
@@ -193,7 +193,7 @@ def test_a_changed_row_is_noticed_when_it_is_read(directory: Path, damage: str) 
 
 def test_a_store_that_was_found_damaged_is_built_anew_by_the_next_process(directory: Path) -> None:
     change(directory, "UPDATE runs SET status = 2")
-    place = FilePlace(directory)
+    place = FileLocation(directory)
     database = open_database(place, GROUP_ID, base_op=0)
     index = Reader(place.connect(), database.state, place.condemn)
     with pytest.raises(RunStoreDamaged):
@@ -209,7 +209,7 @@ def test_a_store_that_was_found_damaged_is_built_anew_by_the_next_process(direct
 def test_a_damaged_row_is_not_built_upon(directory: Path, log: RunLog) -> None:
     change(directory, "UPDATE runs SET turns = turns + 1")
     log.work("a")
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=0)
 
     with pytest.raises(RunStoreDamaged, match="a row of the run store is damaged"):
         database.apply([log.seal()])
@@ -219,7 +219,7 @@ def test_a_damaged_row_is_not_built_upon(directory: Path, log: RunLog) -> None:
 
 
 def test_a_batch_that_does_not_follow_is_refused(directory: Path, log: RunLog) -> None:
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=0)
     log.seal()
 
     with pytest.raises(RunStoreDamaged, match="batch 3 does not follow batch 1"):
@@ -231,7 +231,7 @@ def test_an_older_file_under_a_newer_wal_is_noticed(
     directory: Path, tmp_path_factory: pytest.TempPathFactory, log: RunLog
 ) -> None:
     older = (directory / FILE).read_bytes()
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=0)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=0)
     for name in "bc":  # Rows of the savepoint are in the file, what came after it in the WAL only.
         log.start(name)
         database.apply([log.seal()], is_savepoint=name == "b")
@@ -254,12 +254,12 @@ def test_a_store_whose_disk_takes_no_mark_is_spared_all_the_same(
     """RS-29."""
     mark = directory / f"{FILE}-damaged"
     mark.symlink_to("nowhere/mark")
-    database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+    database = open_database(FileLocation(directory), GROUP_ID, base_op=1)
     log.work("a")
     database.apply([log.seal()])
     saved = (directory / FILE).read_bytes()
 
-    FilePlace(directory).condemn()
+    FileLocation(directory).condemn()
     mark.unlink()
     database.close()
 
@@ -270,10 +270,10 @@ def test_a_store_whose_disk_takes_no_mark_is_spared_all_the_same(
 def test_a_wal_that_cannot_be_written_anew_leaves_no_copy(directory: Path) -> None:
     (directory / f"{FILE}-wal").write_bytes(b"frames")
     (directory / f"{FILE}-wal.new").symlink_to("nowhere/copy")
-    FilePlace(directory).condemn()
+    FileLocation(directory).condemn()
 
     with pytest.raises(DirectoryRefused, match="cannot be opened"):
-        open_database(FilePlace(directory), GROUP_ID, base_op=1)
+        open_database(FileLocation(directory), GROUP_ID, base_op=1)
 
     assert not (directory / f"{FILE}-wal.new").is_symlink()
 
@@ -298,7 +298,7 @@ def test_a_wal_that_another_program_has_open_stays_the_one_of_the_store(
         try:
             assert reader.stdout is not None
             assert reader.stdout.readline() == "ready\n"
-            database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+            database = open_database(FileLocation(directory), GROUP_ID, base_op=1)
             log.start("b")
             database.apply([log.seal()])
             database.close()
@@ -314,7 +314,7 @@ def test_a_wal_that_the_application_has_open_stays_the_one_of_the_store(
 ) -> None:
     with closing(sqlite3.connect(directory / FILE)) as reader:
         assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(1,)]
-        database = open_database(FilePlace(directory), GROUP_ID, base_op=1)
+        database = open_database(FileLocation(directory), GROUP_ID, base_op=1)
         log.start("b")
         database.apply([log.seal()])
         database.close()
@@ -331,7 +331,7 @@ def test_a_program_that_comes_and_goes_takes_no_wal_from_a_store_that_the_applic
     with closing(sqlite3.connect(directory / FILE, isolation_level=None)) as reader:
         reader.execute("BEGIN")  # So a savepoint is in the WAL only.
         assert reader.execute("SELECT count(*) FROM runs").fetchall() == [(1,)]
-        with closing(open_database(FilePlace(directory), GROUP_ID, base_op=1)) as database:
+        with closing(open_database(FileLocation(directory), GROUP_ID, base_op=1)) as database:
             with begin("tests.store.reading_program", str(directory / FILE)) as other:
                 assert other.stdout is not None
                 assert other.stdout.readline() == "ready\n"

@@ -9,7 +9,7 @@ import pytest
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, MIB
 from fusee.engine.projection.retention import MARK_US_MIN, MORE_US, next_mark_us
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.reader import Reader
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 from fusee.store.validation import open_database
@@ -24,7 +24,7 @@ def log() -> RunLog:
 
 
 def follow(log: RunLog) -> Reader:
-    place = MemoryPlace()
+    place = MemoryLocation()
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply(log.batches)
     return Reader(place.connect(), database.state)
@@ -127,7 +127,7 @@ def test_a_run_stays_until_the_next_one_has_what_it_left(log: RunLog) -> None:
 
 
 def test_runs_with_many_attributes_are_woken_and_deleted_a_few_at_a_time(log: RunLog) -> None:
-    place = MemoryPlace()
+    place = MemoryLocation()
     database = open_database(place, GROUP_ID, base_op=0)
     # SQLite takes no text over 1 GB, which 20,000 runs with 64 attributes of 2 KiB are.
     database.connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 15 * MIB)

@@ -9,7 +9,7 @@ import pytest
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection.fold import no_pause
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.scrubber import BYTES_MAX, LOOK_S, PASS_S, ROWS, Scrubbing
+from fusee.store.scrubber import BYTES_MAX, LOOK_S, PASS_S, ROWS, StoreScrubber
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -48,7 +48,7 @@ class Scrubbed:
         database = open_database(StoreDisk(), GROUP_ID, base_op=0)
         database.apply(log.batches)
         self.connection: sqlite3.Connection = database.connection
-        self.scrubbing = Scrubbing(self.connection, self, no_pause, self.found.append)
+        self.scrubbing = StoreScrubber(self.connection, self, no_pause, self.found.append)
 
     def wall_us(self) -> int:
         return self.now_ns // 1000

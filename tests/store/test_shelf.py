@@ -12,7 +12,7 @@ from fusee.log.batch import BatchKind
 from fusee.log.superblock import Checkpoint
 from fusee.store.checkpoint.chunks import ChunkFiles
 from fusee.store.checkpoint.export import CHUNK_BYTES, checkpoint_at
-from fusee.store.checkpoint.transfer import CHUNKS_MAX, Shelf
+from fusee.store.checkpoint.transfer import CHUNKS_MAX, CheckpointTransfer
 from fusee.store.location import file_of
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
@@ -47,7 +47,7 @@ class Replica:
     def __init__(self, directory: Path) -> None:
         directory.mkdir()
         self.files = Files(directory)
-        self.shelf = Shelf(self.files, room_look_s=0)
+        self.shelf = CheckpointTransfer(self.files, room_look_s=0)
         self.directory = directory
         self.marks = 0
         self.shelf.want_mark = self._marked
@@ -129,7 +129,7 @@ def test_chunks_that_are_here_are_not_taken_again_unless_they_are_damaged(
     damaged = late.directory / "runs-taken" / chunks[1].hex()
     damaged.write_bytes(damaged.read_bytes()[:-1])
 
-    again = Shelf(late.files)
+    again = CheckpointTransfer(late.files)
 
     assert again.collect(checkpoint, chunks) == set(chunks) - {chunks[1]}
 
@@ -178,7 +178,7 @@ def test_marks_take_nothing_from_a_checkpoint_that_is_being_cut(
 def test_a_donor_that_was_restarted_has_a_later_checkpoint_made(donor: Replica) -> None:
     checkpoint, chunks = given(donor)
     donor.marks = 0
-    donor.shelf = Shelf(donor.files)
+    donor.shelf = CheckpointTransfer(donor.files)
     donor.shelf.want_mark = donor._marked
 
     for _ in range(2):
@@ -220,7 +220,7 @@ def test_what_is_of_no_use_leaves_no_store_behind(donor: Replica, late: Replica)
 
 
 def test_a_shelf_that_has_no_checkpoint_gives_no_empty_one_and_has_one_made() -> None:
-    shelf = Shelf(StoreDisks())
+    shelf = CheckpointTransfer(StoreDisks())
 
     assert shelf.export_chunks(Checkpoint()) is None
     assert shelf.is_wanted

@@ -11,7 +11,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.run_index import Due
 from fusee.engine.run_table import RunTable
 from fusee.record.kinds import OpKind, Scheduled, Status
-from fusee.store.location import FILE, FilePlace, MemoryPlace
+from fusee.store.location import FILE, FileLocation, MemoryLocation
 from fusee.store.reader import Reader
 from fusee.store.rows import ENOUGH_BYTES
 from fusee.store.validation import open_database
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
 
 
 @pytest.fixture(params=["file", "memory"])
-def place(request: pytest.FixtureRequest, tmp_path: Path) -> Place:
-    return FilePlace(tmp_path) if request.param == "file" else MemoryPlace()
+def place(request: pytest.FixtureRequest, tmp_path: Path) -> DatabaseLocation:
+    return FileLocation(tmp_path) if request.param == "file" else MemoryLocation()
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def log() -> RunLog:
 class Store:
     """A database and its reader, brought up to date by hand."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: DatabaseLocation) -> None:
         self.database = open_database(place, GROUP_ID, base_op=0)
         self.index = Reader(place.connect(), self.database.state)
 
@@ -48,7 +48,7 @@ class Store:
 
 
 @pytest.fixture
-def store(place: Place) -> Iterator[Store]:
+def store(place: DatabaseLocation) -> Iterator[Store]:
     store = Store(place)
     yield store
     store.index.close()
@@ -156,7 +156,7 @@ def test_large_runs_come_a_few_at_a_time_and_all_of_them(store: Store, log: RunL
 
 def test_a_parked_run_costs_at_most_400_bytes_on_disk(tmp_path: Path, log: RunLog) -> None:
     runs, month_us = 4000, 30 * 86_400_000_000
-    store = Store(FilePlace(tmp_path))
+    store = Store(FileLocation(tmp_path))
     random = Random("ids")
     ids = [f"order-{random.randrange(10**12):012}" for _ in range(runs)]
     for start in range(0, runs, 500):

@@ -15,16 +15,16 @@ from fusee import Cluster, Engine
 from fusee.admin.status.poll import ask
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.host.environment import Surroundings
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.host.environment import Environment
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import NewGroup, format_directory
 from fusee.log.superblock import Member
-from fusee.runtime.backends.replicated import MemberAssembly, assemble_member
-from fusee.runtime.backends.standalone import Opening
+from fusee.runtime.backends.replicated import ReplicatedBackend, assemble_member
+from fusee.runtime.backends.standalone import OpenParameters
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
-from fusee.vr.state import Timing
-from fusee.wire.admin_messages import Answer, AskStanding, HandOver, Standing
+from fusee.vr.state import ProtocolTiming
+from fusee.wire.admin_messages import Answer, GetStatus, HandOver, StatusReply
 from tests.support.timings import PATIENT
 
 NAMES = ("a", "b", "c")
@@ -41,7 +41,7 @@ def found(directories: Path, addresses: dict[str, str] | None = None) -> dict[st
     members = tuple(
         Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(NAMES)
     )
-    founded = Founded(os.urandom(16))
+    founded = BootstrapPoint(os.urandom(16))
     for member in members:
         make_directory(directories / member.name, new_member(founded, members, member.slot))
     return addresses
@@ -64,7 +64,7 @@ class Replicas:
         workflows: Iterable[Any],
         addresses: dict[str, str],
         health: dict[str, str] | None = None,
-        timing: Timing = PATIENT,
+        timing: ProtocolTiming = PATIENT,
     ) -> None:
         """`health` is where each answers probes. Certificates in `directories`/tls are used."""
         self.engines: dict[str, Engine] = {}
@@ -78,7 +78,7 @@ class Replicas:
 
     async def open(self, name: str) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
-        around, opening = Surroundings(timing=self._timing), Opening()
+        around, opening = Environment(timing=self._timing), OpenParameters()
         engine = Engine(
             partial(assemble_member, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
@@ -110,13 +110,13 @@ class Replicas:
     def kill(self, name: str) -> None:
         """End a replica's node at once: its engine tells the others nothing any more."""
         assembly = self.engines[name].life.assembly
-        assert isinstance(assembly, MemberAssembly)
+        assert isinstance(assembly, ReplicatedBackend)
         assert assembly.thread.close()
 
-    async def standing(self, name: str) -> Standing:
+    async def standing(self, name: str) -> StatusReply:
         """Ask a replica how it stands, as operators do."""
-        answer = await ask(self.addresses[name], AskStanding(), timeout_s=60)
-        assert isinstance(answer, Standing)
+        answer = await ask(self.addresses[name], GetStatus(), timeout_s=60)
+        assert isinstance(answer, StatusReply)
         return answer
 
     async def until_equal(self) -> None:

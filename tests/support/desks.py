@@ -9,8 +9,8 @@ from random import Random
 import msgspec
 
 from fusee.io.net.peers import Peers
-from fusee.wire.admin_messages import AskStanding, No
-from fusee.wire.hello import Self
+from fusee.wire.admin_messages import GetStatus, RequestRefusal
+from fusee.wire.hello import LocalIdentity
 from tests.support.owners import Loop
 from tests.support.standings import standing
 
@@ -40,7 +40,9 @@ class GivenDesk:
 @asynccontextmanager
 async def listening(desk, *, cluster="orders", tls=None, port=0):
     """A listener of a blank replica; gives its address."""
-    peers = Peers(Self(cluster, 0, bytes(16), "1.2.3"), Nobody(), Random(0), tls, desk=desk)
+    peers = Peers(
+        LocalIdentity(cluster, 0, bytes(16), "1.2.3"), Nobody(), Random(0), tls, desk=desk
+    )
     try:
         yield f"127.0.0.1:{await peers.listen('127.0.0.1', port)}"
     finally:
@@ -56,7 +58,7 @@ class StagedGroup:
     def __init__(self, size, **changes):
         self.thread = Loop()
         self.asked = []
-        self.on_question = lambda slot, question: No("not_leading", "nobody plays this")
+        self.on_question = lambda slot, question: RequestRefusal("not_leading", "nobody plays this")
         self._open = {}
         self.addresses = [
             self.thread.call(lambda slot=slot: self._listen(slot)) for slot in range(size)
@@ -81,7 +83,7 @@ class StagedGroup:
     def say(self, slot, question):
         """What a replica answers; a test may put another function in its place."""
         self.asked.append((slot, question))
-        if isinstance(question, AskStanding):
+        if isinstance(question, GetStatus):
             return self.standings[slot]
         return self.on_question(slot, question)
 

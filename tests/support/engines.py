@@ -9,7 +9,7 @@ from typing import Any
 from fusee.embed.engine import Engine
 from fusee.io.disk.directory import Directory
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.segment import SegmentSizes
 from fusee.runtime.backends.standalone import assemble_on
 from fusee.runtime.config import EngineConfig
@@ -24,7 +24,7 @@ from tests.support.world import SMALL, Scenario
 
 def formatted(device: CrashDevice, sizes: SegmentSizes = SMALL) -> CrashDevice:
     """Format a device, so that an engine opened on it begins with a small log."""
-    FileLog.open(
+    StandaloneLog.open(
         device,
         submitter=InlineSubmitter(device),
         on_batch=lambda batch: None,

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.recovery_report import Recovered
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.recovery_report import RecoveryReport
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import Batch, build_batch
 from fusee.log.segment import SegmentSizes
 from tests.support.ram_device import RamDevice
@@ -41,10 +41,10 @@ def next_batch(
 class Opened:
     """A log opened on a RAM device, what it held, and short ways to write to it."""
 
-    def __init__(self, device: RamDevice, recovered: Recovered, batches: list[Batch]) -> None:
+    def __init__(self, device: RamDevice, recovered: RecoveryReport, batches: list[Batch]) -> None:
         self.device = device
         self.recovered = recovered
-        self.log: FileLog = recovered.log
+        self.log: StandaloneLog = recovered.log
         self.end = recovered.end
         self.batches = batches
 
@@ -63,7 +63,7 @@ class Opened:
 
 def open_log(device: RamDevice, *, new: bool = True, sizes: SegmentSizes = SMALL) -> Opened:
     batches: list[Batch] = []
-    recovered = FileLog.open(
+    recovered = StandaloneLog.open(
         device,
         submitter=InlineSubmitter(device),
         on_batch=batches.append,

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, ReadLog, Write
-from fusee.vr.state import Limits, ReplicaState, Timing
+from fusee.vr.state import Limits, ProtocolTiming, ReplicaState
 from sim.protocol.disk import MemberDisk
 from tests.support.timings import SHORTEST
 
@@ -37,7 +37,7 @@ class DiskStorage:
         self._later = later
         self._sealed = 0
 
-    def state(self, slot: int, members: int, timing: Timing | None = None) -> ReplicaState:
+    def state(self, slot: int, members: int, timing: ProtocolTiming | None = None) -> ReplicaState:
         """What this disk says when it is opened."""
         state = self.disk.replica_state(slot, members, Limits())
         # What is derived of the timing is derived again.

@@ -18,16 +18,16 @@ from fusee.base.ids import ShardId
 from fusee.engine.commit_log import Leading
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.wal.files import load_superblock
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Superblock
-from fusee.node.admin.bootstrap import Naming, await_founding
+from fusee.node.admin.bootstrap import ReplicaIdentity, await_founding
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import MemberLog
-from fusee.node.replicated_commit_log import Seat
-from fusee.wire.hello import self_of
+from fusee.node.replica_log_driver import ReplicaLogDriver
+from fusee.node.replicated_commit_log import ReplicatedCommitLog
+from fusee.wire.hello import local_identity
 from tests.support.timings import PATIENT
 
 HOST = "127.0.0.1"
@@ -40,10 +40,10 @@ def say(word: str) -> None:
 
 async def main(path: Path, name: str, port: int) -> None:
     device = FileDevice(path, candidate_methods()[-1], 100_000)
-    surroundings = Surroundings()
+    surroundings = Environment()
     loaded = load_superblock(device)
     if loaded is None or not loaded[0].superblock.is_of_group:
-        me = Naming("orders", name, f"{HOST}:{port}", "1.0.3")
+        me = ReplicaIdentity("orders", name, f"{HOST}:{port}", "1.0.3")
         superblock = await await_founding(
             device, me, surroundings, HOST, port, on_waiting=lambda: say("blank")
         )
@@ -54,18 +54,18 @@ async def main(path: Path, name: str, port: int) -> None:
 
 async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     loop = asyncio.get_running_loop()
-    me = self_of(superblock, "orders", "1.0.3")
-    around = Surroundings(timing=PATIENT)
+    me = local_identity(superblock, "orders", "1.0.3")
+    around = Environment(timing=PATIENT)
     thread = NodeThread(
         me,
-        lambda wake: MemberLog(device, around, wake, lambda is_low: None, sizes=SMALL),
+        lambda wake: ReplicaLogDriver(device, around, wake, lambda is_low: None, sizes=SMALL),
         around,
         wake_loop(loop),
     )
     await thread.open(HOST, port)
     thread.call({one.slot: split_address(one.address) for one in superblock.members})
     moved = asyncio.Event()
-    seat = Seat(thread, thread.news, Surroundings().clock)
+    seat = ReplicatedCommitLog(thread, thread.news, Environment().clock)
     seat.listen(lambda _: moved.set(), moved.set, lambda _: moved.set())
     seat.follow(lambda _: moved.set(), lambda _: moved.set())
     thread.attach(seat.hear)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
-from fusee.io.wal.replica_open import OpenedMember, open_member
+from fusee.io.wal.replica_open import OpenedReplicaLog, open_replica_log
 from fusee.log.batch import Batch
 from fusee.log.frame import BadFrame, decode_envelope, frame_bytes
 from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_number
-from fusee.log.superblock import BatchId, Member, Unknown
-from fusee.vr.messages import NOTHING, Place
+from fusee.log.superblock import BatchId, Member, UncertainOps
+from fusee.vr.messages import NOTHING, BodyState
 from fusee.vr.ready import Duty, Install, Rewrite, Save, Stage, Write
 from tests.support.logs import GROUP, SMALL, next_batch
 from tests.support.ram_device import BLOCK_SIZE, UNIT_SIZE, RamDevice
@@ -23,7 +23,7 @@ MEMBERS = tuple(Member(i, f"m{i}", f"m{i}:7001", bytes([i + 1]) * 16) for i in r
 
 def member_device(slot: int = 1) -> RamDevice:
     device = RamDevice()
-    format_directory(device, new_member(Founded(GROUP), MEMBERS, slot), now_us=0)
+    format_directory(device, new_member(BootstrapPoint(GROUP), MEMBERS, slot), now_us=0)
     return device
 
 
@@ -55,7 +55,7 @@ class MemberLog:
 
     def __init__(self, device: RamDevice, kept: int = 1_024, sizes: SegmentSizes = SMALL) -> None:
         self.device = device
-        self.opened: OpenedMember = open_member(
+        self.opened: OpenedReplicaLog = open_replica_log(
             device, submitter=InlineSubmitter(device), sizes=sizes, kept_batches=kept
         )
         self.log = self.opened.log
@@ -66,7 +66,11 @@ class MemberLog:
         assert errors == [None]
 
     def promise(
-        self, view: int, log_view: int, vouch: BatchId = NOTHING, unknown: Unknown | None = None
+        self,
+        view: int,
+        log_view: int,
+        vouch: BatchId = NOTHING,
+        unknown: UncertainOps | None = None,
     ) -> None:
         self.do(Save(view, log_view, vouch, unknown))
 
@@ -116,7 +120,7 @@ class MemberLog:
     def held(self) -> list[tuple[int, bytes, bool]]:
         """Every op of the tail: op, hash, whether it is whole."""
         tail = self.opened.tail
-        return [(e.op, e.hash, e.place is Place.DURABLE) for e in tail.after(tail.base.op)]
+        return [(e.op, e.hash, e.place is BodyState.DURABLE) for e in tail.after(tail.base.op)]
 
 
 class At(NamedTuple):

@@ -9,11 +9,11 @@ from functools import partial
 
 from fusee.base.ids import ShardId
 from fusee.engine.commit_log import Leading, Role
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.node.node_thread import NodeThread, OpenedLog
-from fusee.node.replicated_commit_log import Seat
-from fusee.vr.reconfig.members import Table
+from fusee.node.replicated_commit_log import ReplicatedCommitLog
+from fusee.vr.reconfig.members import MemberTable
 from tests.support.member_disks import DiskStorage
 from tests.support.timings import PATIENT
 from tests.wire.groups import incarnation, members, replica
@@ -27,7 +27,7 @@ class RamLog:
     def __init__(self, storage: DiskStorage, slot: int) -> None:
         self.storage = storage
         disk = storage.disk
-        disk.table, disk.incarnation, disk.home = Table(1, members()), incarnation(slot), slot
+        disk.table, disk.incarnation, disk.home = MemberTable(1, members()), incarnation(slot), slot
         self.state = storage.state(slot, 3, PATIENT)
         self.is_closed = False
         self.leads: list[bool] = []
@@ -54,7 +54,7 @@ class Member:
         self,
         slot: int,
         make_log: Callable[[Wake], OpenedLog] | None = None,
-        surroundings: Surroundings | None = None,
+        surroundings: Environment | None = None,
     ) -> None:
         self.slot = slot
         self.storage = DiskStorage()
@@ -65,10 +65,10 @@ class Member:
         self.thread = NodeThread(
             replica("abc"[slot]),
             make_log or self._open_log,
-            surroundings or Surroundings(),
+            surroundings or Environment(),
             wake_loop(asyncio.get_running_loop()),
         )
-        self.seat: Seat
+        self.seat: ReplicatedCommitLog
 
     def _open_log(self, wake: Wake) -> RamLog:
         self.log = RamLog(self.storage, self.slot)
@@ -76,7 +76,7 @@ class Member:
 
     async def open(self) -> int:
         self.port = await self.thread.open("127.0.0.1", 0)
-        self.seat = Seat(self.thread, self.thread.news, Surroundings().clock)
+        self.seat = ReplicatedCommitLog(self.thread, self.thread.news, Environment().clock)
         self.seat.listen(self._tell, self.moved.set, self._tell)
         self.seat.follow(self._tell, lambda op: self.moved.set())
         self.thread.attach(self.seat.hear)

@@ -13,7 +13,7 @@ from typing import Any
 
 import fusee
 from fusee.embed.engine import Engine
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.sdk.workflow import Workflow
 from tests.support.worlds import Log, World, completed_steps, opened
 
@@ -92,5 +92,5 @@ def _check_once(ledger: Ledger, recorded: set[str]) -> None:
 
 
 def _check_no_held(world: World) -> None:
-    held = [r for r in world.core.table.all() if isinstance(r, Run) and r.held is not None]
+    held = [r for r in world.core.table.all() if isinstance(r, RunState) and r.held is not None]
     assert not held, held[0].held.text if held[0].held else ""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.log.superblock import Member
-from fusee.wire.admin_messages import PeerStanding, Standing, Status
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition, StatusReply
 
 GROUP = bytes.fromhex("9f3c71ab4d0e42c5a8b1c6d7e8f90123")
 NOW_US = 1_796_000_000_000_000
@@ -19,17 +19,17 @@ def table(size: int = 3, *, life: int = 0) -> tuple[Member, ...]:
     )
 
 
-def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **changes) -> Standing:
+def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **changes) -> StatusReply:
     """A replica of a sound group; the primary is told of the others."""
     leads = view % size == slot
     others = [other for other in range(size) if other != slot]
     acked = {"durable_op": op, "lag_ops": 0, "lag_ms": 0, "lag_bytes": 0} if leads else {}
-    sound = Standing(
+    sound = StatusReply(
         cluster="orders",
         name=f"r{slot}",
         address=table(size)[slot].address,
         version="1.0.3",
-        status=Status.NORMAL,
+        status=ReplicaCondition.NORMAL,
         at_us=NOW_US,
         incarnation=table(size)[slot].incarnation,
         group_id=GROUP,
@@ -43,25 +43,23 @@ def standing(slot: int, *, view: int = 12, size: int = 3, op: int = 100, **chang
         head_op=op,
         durable_op=op,
         commit_op=op,
-        peers=tuple(
-            PeerStanding(other, is_connected=True, heard_ms=4, **acked) for other in others
-        ),
+        peers=tuple(PeerReport(other, is_connected=True, heard_ms=4, **acked) for other in others),
     )
     return msgspec.structs.replace(sound, **changes)
 
 
-def blank(slot: int, **changes) -> Standing:
+def blank(slot: int, **changes) -> StatusReply:
     """A replica that belongs to no group."""
-    said = Standing(
-        "orders", f"r{slot}", table()[slot].address, "1.0.3", Status.BLANK, at_us=NOW_US
+    said = StatusReply(
+        "orders", f"r{slot}", table()[slot].address, "1.0.3", ReplicaCondition.BLANK, at_us=NOW_US
     )
     return msgspec.structs.replace(said, **changes)
 
 
-def heard(said: Standing, address: str | None = None, *, age_s: int = 0) -> Heard:
-    return Heard(address or said.address, said, 380, NOW_US - age_s * 1_000_000)
+def heard(said: StatusReply, address: str | None = None, *, age_s: int = 0) -> Reply:
+    return Reply(address or said.address, said, 380, NOW_US - age_s * 1_000_000)
 
 
-def dead(slot: int, trouble: Trouble = Trouble.CONNECTION_REFUSED) -> Unheard:
+def dead(slot: int, trouble: PollFailure = PollFailure.CONNECTION_REFUSED) -> NoReply:
     address = table(5)[slot].address
-    return Unheard(address, trouble, f"connection refused at {address}", 3)
+    return NoReply(address, trouble, f"connection refused at {address}", 3)

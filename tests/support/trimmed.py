@@ -11,12 +11,12 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.bootstrap import found_group
 from fusee.io.wal.files import read_superblock
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import BatchKind, build_batch
 from fusee.log.segment import SEGMENT_SIZE_FIRST, SegmentSizes
 from fusee.log.superblock import Member
 from fusee.node.admin.initial_checkpoint import founding_checkpoint
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
 from tests.support.submitters import InlineSubmitter
@@ -35,7 +35,7 @@ def trim(directory: Path, kept_bytes: int = 0) -> int:
     stays, and an engine opens behind the same batch.
     """
     device = FileDevice(directory, candidate_methods()[-1], 0)
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device,
         submitter=InlineSubmitter(device),
         on_batch=lambda batch: None,
@@ -43,7 +43,7 @@ def trim(directory: Path, kept_bytes: int = 0) -> int:
         sizes=SegmentSizes(next_bytes=2 * SEGMENT_SIZE_FIRST, kept_bytes=kept_bytes),
     ).log
     superblock, op, head_hash = log.superblock, log.head_op, log.head_hash
-    store = open_database(FilePlace(directory), superblock.group_id, base_op=superblock.base.op)
+    store = open_database(FileLocation(directory), superblock.group_id, base_op=superblock.base.op)
     store.close()
     assert (store.state.applied_op, store.state.applied_hash) == (op, head_hash), "not closed"
     mark = build_batch(

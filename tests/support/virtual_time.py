@@ -17,12 +17,12 @@ from fusee.base.limits import MIB
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.host.environment import Surroundings, run_here
+from fusee.io.host.environment import Environment, run_here
 from fusee.log.segment import SegmentSizes
 from fusee.runtime.backends.standalone import assemble_on
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 from tests.support.worlds import MORNING_US
 
 if TYPE_CHECKING:
@@ -104,14 +104,14 @@ def run_in_virtual_time(
 
     def assemble(_: Clock, wake: Wake) -> Assembly:
         directory, device = Directory.acquire(path), TimedDevice(path, clock)
-        return assemble_on(device, directory, clock, wake, place=FilePlace(path), sizes=sizes)
+        return assemble_on(device, directory, clock, wake, place=FileLocation(path), sizes=sizes)
 
     engine = Engine(
         assemble,
         Registry(workflows),
         EngineConfig(blocked_after=None),
         has_admin=False,
-        surroundings=Surroundings(
+        surroundings=Environment(
             clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None
         ),
     )

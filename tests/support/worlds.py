@@ -21,9 +21,9 @@ from fusee.base.ids import ShardId, Ticket
 from fusee.base.limits import SHARD_COUNT
 from fusee.embed.engine import Engine
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import Held, Run
+from fusee.engine.run_state import Held, RunState
 from fusee.engine.run_table import RunTable
-from fusee.io.host.environment import Surroundings
+from fusee.io.host.environment import Environment
 from fusee.log.batch import Batch
 from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
@@ -156,9 +156,9 @@ class World:
     def core(self) -> Any:
         return self.engine.life.core
 
-    def run_of(self, workflow_id: str) -> Run:
+    def run_of(self, workflow_id: str) -> RunState:
         run = self.core.table.latest(workflow_id)
-        assert isinstance(run, Run), run
+        assert isinstance(run, RunState), run
         return run
 
     def held(self, workflow_id: str) -> Held | None:
@@ -200,7 +200,9 @@ class World:
             while not task.done():
                 await self.settle()
                 if not task.done() and not self.engine.life.runner.running and not self.skip():
-                    held = [r.held for r in self.core.table.all() if isinstance(r, Run) and r.held]
+                    held = [
+                        r.held for r in self.core.table.all() if isinstance(r, RunState) and r.held
+                    ]
                     assert not held, held[0].text
                     await asyncio.sleep(0.001)
             return task.result()
@@ -217,7 +219,7 @@ async def opened(
     drain: float = 0.0,
     sync_threads: int = 4,
     async_steps: int = 1000,
-    surroundings: Surroundings | None = None,
+    surroundings: Environment | None = None,
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from fusee.engine.describe import RunRow, RunStatus
+from fusee.engine.describe import RunListRow, RunStatus
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
@@ -51,9 +51,11 @@ def signal(number: int, signal_id: str) -> SignalReceived:
     return SignalReceived(number, "review", signal_id, b"", 0)
 
 
-def row(status: RunStatus, ordinal: int = 1, **attributes: int) -> RunRow:
+def row(status: RunStatus, ordinal: int = 1, **attributes: int) -> RunListRow:
     started_at = datetime.fromtimestamp(0, UTC)
-    return RunRow("order", ordinal, "checkout", "1", status, None, started_at, None, {**attributes})
+    return RunListRow(
+        "order", ordinal, "checkout", "1", status, None, started_at, None, {**attributes}
+    )
 
 
 @pytest.mark.parametrize(
@@ -135,7 +137,7 @@ def test_no_answer_is_older_than_its_question(answer: str, while_true: Facts, la
     ],
 )
 def test_a_list_is_neither_behind_its_question_nor_ahead_of_the_disk(
-    rows: list[RunRow], said: str
+    rows: list[RunListRow], said: str
 ) -> None:
     facts = runs([Described(1, 0, {"Total": 3}), ENDED])
     past = Past(facts, "order")

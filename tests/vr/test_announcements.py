@@ -7,24 +7,24 @@ from msgspec.structs import replace
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.log.superblock import BatchId, Remembered
+from fusee.log.superblock import BatchId, MemberWatermark
 from fusee.vr.announcements import on_introduction
 from fusee.vr.messages import EpochBegun, Introduction
 from fusee.vr.ready import Ready
 from fusee.vr.reconfig.epochs import on_other_epoch
-from fusee.vr.state import MS, Limits, ReplicaState, Timing
+from fusee.vr.state import MS, Limits, ProtocolTiming, ReplicaState
 from sim.protocol.disk import MemberDisk
 
-DEFAULT_NS = Timing().quorum_ns
+DEFAULT_NS = ProtocolTiming().quorum_ns
 
 
 def member(level: int) -> ReplicaState:
     state = MemberDisk().replica_state(0, 3, Limits())
-    return replace(state, timing=Timing(), table=replace(state.table, format_level=level))
+    return replace(state, timing=ProtocolTiming(), table=replace(state.table, format_level=level))
 
 
 def introduce(state: ReplicaState, slot: int, **announced: int) -> None:
-    own = Remembered(state.table.members[slot].incarnation)
+    own = MemberWatermark(state.table.members[slot].incarnation)
     on_introduction(state, Introduction(1, 0, own, "", **announced))
 
 

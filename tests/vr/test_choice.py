@@ -13,8 +13,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.log.superblock import BatchId
-from fusee.vr.log_selection import Chosen, Diverged, Opinion, Undecided, choose, opinion_of
-from fusee.vr.messages import NOTHING, DoViewChange, Held, Place
+from fusee.vr.log_selection import (
+    Diverged,
+    ReportedState,
+    SelectedLog,
+    UndecidedBatch,
+    choose,
+    reported_state,
+)
+from fusee.vr.messages import NOTHING, BatchSummary, BodyState, DoViewChange
 from fusee.vr.quorum import quorum_size
 
 
@@ -22,13 +29,15 @@ def hash_of(op: int, branch: str = "") -> bytes:
     return f"{op}{branch}".encode().rjust(16, b".") if op else NOTHING.hash
 
 
-def held(op: int, place: Place = Place.DURABLE, branch: str = "", since: int = 1) -> Held:
+def held(
+    op: int, place: BodyState = BodyState.DURABLE, branch: str = "", since: int = 1
+) -> BatchSummary:
     before = branch if op > since else ""
-    return Held(op, hash_of(op, branch), hash_of(op - 1, before), place)
+    return BatchSummary(op, hash_of(op, branch), hash_of(op - 1, before), place)
 
 
 def report(
-    *suffix: Held, log_view: int = 1, commit: int = 0, start: int = 0, unknown: int = 0
+    *suffix: BatchSummary, log_view: int = 1, commit: int = 0, start: int = 0, unknown: int = 0
 ) -> DoViewChange:
     return DoViewChange(
         epoch=1,
@@ -52,73 +61,81 @@ def ids(*ops: int) -> tuple[BatchId, ...]:
 
 def test_the_newest_log_view_is_followed_and_not_the_longest_log():
     long = report(*(held(op, branch="x") for op in (1, 2, 3)), log_view=1)
-    assert choose(NOTHING, {0: report(held(1), log_view=2), 1: long}, 2) == Chosen(ids(1), NOTHING)
+    assert choose(NOTHING, {0: report(held(1), log_view=2), 1: long}, 2) == SelectedLog(
+        ids(1), NOTHING
+    )
 
 
 def test_what_one_member_has_is_kept():
     said = {0: report(held(1)), 1: report(held(1), held(2))}
-    assert choose(NOTHING, said, 2) == Chosen(ids(1, 2), NOTHING)
+    assert choose(NOTHING, said, 2) == SelectedLog(ids(1, 2), NOTHING)
 
 
 def test_the_choice_takes_no_longer_for_all_that_a_group_has_decided():
     op = 10**15  # Work for each decided op would never end.
     said = {0: report(commit=op - 2), 1: report(held(op + 1), commit=op)}
-    assert choose(said[0].commit, said, 2) == Chosen(ids(op + 1), said[1].commit, is_far=True)
+    assert choose(said[0].commit, said, 2) == SelectedLog(ids(op + 1), said[1].commit, is_far=True)
 
 
 def test_what_is_only_damaged_is_waited_for():
-    said = {0: report(held(1)), 1: report(held(1), held(2, Place.DAMAGED))}
-    assert choose(NOTHING, said, 2) == Undecided(2, hash_of(2))
+    said = {0: report(held(1)), 1: report(held(1), held(2, BodyState.DAMAGED))}
+    assert choose(NOTHING, said, 2) == UndecidedBatch(2, hash_of(2))
 
 
 def test_what_is_damaged_and_was_acknowledged_by_too_few_is_dropped():
-    said = {0: report(held(1)), 1: report(held(1), held(2, Place.DAMAGED)), 2: report(held(1))}
-    assert choose(NOTHING, said, 2) == Chosen(ids(1), NOTHING)
+    said = {0: report(held(1)), 1: report(held(1), held(2, BodyState.DAMAGED)), 2: report(held(1))}
+    assert choose(NOTHING, said, 2) == SelectedLog(ids(1), NOTHING)
 
 
 def test_who_is_in_doubt_keeps_the_log_open():
     said = {0: report(held(1)), 1: report(held(1), unknown=2)}
-    assert choose(NOTHING, said, 2) == Undecided(2)
+    assert choose(NOTHING, said, 2) == UndecidedBatch(2)
     said[2] = report(held(1))
-    assert choose(NOTHING, said, 2) == Chosen(ids(1), NOTHING)
+    assert choose(NOTHING, said, 2) == SelectedLog(ids(1), NOTHING)
 
 
 def test_an_operator_ends_the_log_only_where_it_is_open_and_at_that_very_batch():
-    damaged = report(held(1), held(2, Place.DAMAGED), held(3, Place.DAMAGED))
+    damaged = report(held(1), held(2, BodyState.DAMAGED), held(3, BodyState.DAMAGED))
     said = {0: report(held(1)), 1: damaged}
-    for other in (Undecided(3, hash_of(3)), Undecided(2), Undecided(2, hash_of(2, "x"))):
-        assert choose(NOTHING, said, 2, given_up=other) == Undecided(2, hash_of(2))
-    word = Undecided(2, hash_of(2))
-    assert choose(NOTHING, said, 2, given_up=word) == Chosen(ids(1), NOTHING)
+    for other in (
+        UndecidedBatch(3, hash_of(3)),
+        UndecidedBatch(2),
+        UndecidedBatch(2, hash_of(2, "x")),
+    ):
+        assert choose(NOTHING, said, 2, given_up=other) == UndecidedBatch(2, hash_of(2))
+    word = UndecidedBatch(2, hash_of(2))
+    assert choose(NOTHING, said, 2, given_up=word) == SelectedLog(ids(1), NOTHING)
     whole = said | {0: report(held(1), held(2))}
-    assert choose(NOTHING, whole, 2, given_up=word) == Undecided(3, hash_of(3))
+    assert choose(NOTHING, whole, 2, given_up=word) == UndecidedBatch(3, hash_of(3))
 
     doubt = {0: report(held(1)), 1: report(held(1), unknown=2)}
-    assert choose(NOTHING, doubt, 2, given_up=Undecided(2)) == Chosen(ids(1), NOTHING)
-    assert [opinion_of(change, 2) for change in (damaged, doubt[1], doubt[0])] == list(Opinion)
+    assert choose(NOTHING, doubt, 2, given_up=UndecidedBatch(2)) == SelectedLog(ids(1), NOTHING)
+    assert [reported_state(change, 2) for change in (damaged, doubt[1], doubt[0])] == list(
+        ReportedState
+    )
 
 
 def test_where_a_view_began_is_known_though_its_only_log_cannot_be_read_there():
     newest = report(held(1), log_view=2, start=2, unknown=2)
     older = report(held(1), held(2), log_view=1)
-    assert choose(NOTHING, {0: newest, 1: older}, 2) == Chosen(ids(1, 2), NOTHING)
+    assert choose(NOTHING, {0: newest, 1: older}, 2) == SelectedLog(ids(1, 2), NOTHING)
 
 
 def test_a_member_of_an_older_log_view_nacks_nothing_that_it_may_have_acknowledged():
     newest = report(held(1), log_view=2, start=3, unknown=2)
     older = report(held(1), held(2, branch="x"), log_view=1)
-    assert isinstance(choose(NOTHING, {0: newest, 1: older}, 2), Undecided)
+    assert isinstance(choose(NOTHING, {0: newest, 1: older}, 2), UndecidedBatch)
 
 
 def test_links_are_followed_backwards_through_whoever_holds_them():
-    newest = report(held(1), Held(3, hash_of(3), hash_of(2)), log_view=2)
+    newest = report(held(1), BatchSummary(3, hash_of(3), hash_of(2)), log_view=2)
     older = report(held(1), held(2), log_view=1)
-    assert choose(NOTHING, {0: newest, 1: older}, 2) == Chosen(ids(1, 2, 3), NOTHING)
+    assert choose(NOTHING, {0: newest, 1: older}, 2) == SelectedLog(ids(1, 2, 3), NOTHING)
 
 
 def test_what_a_member_knows_to_be_decided_need_not_be_known_to_the_chooser():
     said = {0: report(held(1)), 1: report(held(4), commit=3)}
-    assert choose(NOTHING, said, 2) == Chosen(ids(4), BatchId(3, hash_of(3)), is_far=True)
+    assert choose(NOTHING, said, 2) == SelectedLog(ids(4), BatchId(3, hash_of(3)), is_far=True)
 
 
 def test_two_batches_for_one_op_of_one_log_view_stop_the_group():
@@ -184,7 +201,7 @@ def _report_of(
     if head > commit and head in damaged and draw(st.booleans()):
         head, unknown = head - 1, head
     suffix = [
-        held(op, Place.DAMAGED if op in damaged else Place.DURABLE)
+        held(op, BodyState.DAMAGED if op in damaged else BodyState.DURABLE)
         for op in range(commit + 1, head + 1)
     ]
     log_view = 20 if is_inside else 10
@@ -209,7 +226,7 @@ def _readable(reports: dict[int, DoViewChange]) -> set[int]:
         readable.update(
             mine.op
             for mine in said.suffix
-            if mine.place is Place.DURABLE and mine.hash == hash_of(mine.op)
+            if mine.place is BodyState.DURABLE and mine.hash == hash_of(mine.op)
         )
     return readable
 
@@ -231,7 +248,7 @@ def test_no_quorum_of_reports_drops_or_changes_what_was_decided(
     said = {slot: history.reports[slot] for slot in slots}
     own = said[slots[0]].commit
     choice = choose(own, said, quorum_size(members))
-    if isinstance(choice, Chosen):
+    if isinstance(choice, SelectedLog):
         kept = [choice.commit if choice.is_far else own, *choice.links]
         assert kept[-1].op >= history.decided
         for link in kept:
@@ -245,5 +262,5 @@ def test_with_all_reports_only_what_nobody_can_read_stays_open(history: History)
     members = len(history.reports)
     own = history.reports[0].commit
     choice = choose(own, history.reports, quorum_size(members))
-    if isinstance(choice, Undecided):
+    if isinstance(choice, UndecidedBatch):
         assert choice.op not in history.readable

@@ -8,10 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from fusee.log.superblock import BatchId, Checkpoint, Remembered
+from fusee.log.superblock import BatchId, Checkpoint, MemberWatermark
 from fusee.vr.messages import (
     BadMessage,
     Batches,
+    BatchSummary,
+    BodyState,
     Chunk,
     Commit,
     DoViewChange,
@@ -22,12 +24,10 @@ from fusee.vr.messages import (
     GetLog,
     GetManifest,
     GetView,
-    Held,
     Introduction,
     LogRange,
     Manifest,
     Offer,
-    Place,
     Prepare,
     PrepareOk,
     Reminder,
@@ -38,8 +38,8 @@ from fusee.vr.messages import (
 
 BATCH = BatchId(7, b"the hash of op 7")
 CHECKPOINT = Checkpoint(7, BATCH.hash, b"what is in it...", ts_us=5)
-HELD = Held(8, b"the hash of op 8", BATCH.hash, Place.DAMAGED)
-REMEMBERED = Remembered(bytes(16), boot=3, view=2)
+HELD = BatchSummary(8, b"the hash of op 8", BATCH.hash, BodyState.DAMAGED)
+REMEMBERED = MemberWatermark(bytes(16), boot=3, view=2)
 MESSAGES = [
     Prepare(epoch=1, view=2, batch=b"bytes", commit=BATCH),
     PrepareOk(epoch=1, view=2, durable=BATCH, head_op=9, echo_ns=1 << 60),

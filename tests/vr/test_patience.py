@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.vr.state import MS, Limits, ReplicaState
-from fusee.vr.timeouts import LAG_SILENCE_NS_MAX, abdication_ns, adopt, judge
+from fusee.vr.timeouts import LAG_SILENCE_NS_MAX, abdication_ns, adopt, update_silence_timeout
 from sim.protocol.disk import MemberDisk
 
 
@@ -17,7 +17,7 @@ def test_the_slowest_loop_of_the_group_decides():
     primary, backup = member(0), member(1)
     least_ns = primary.timing.silence_ns
     primary.lags_ns = {1: 30 * MS, 2: 1 * MS}
-    judge(primary)
+    update_silence_timeout(primary)
     adopt(backup, primary.silence_ns)
 
     assert backup.silence_ns == primary.silence_ns == 300 * MS > least_ns
@@ -28,7 +28,7 @@ def test_lag_lengthens_abdication_but_not_the_right_to_act():
     right_ns = primary.quorum_ns
     primary.lags_ns = {1: 30 * MS}
 
-    judge(primary)
+    update_silence_timeout(primary)
 
     assert primary.quorum_ns == right_ns < abdication_ns(primary) < primary.silence_ns
 
@@ -36,7 +36,7 @@ def test_lag_lengthens_abdication_but_not_the_right_to_act():
 def test_no_lag_makes_a_group_wait_for_ever_or_not_at_all():
     primary, backup = member(0), member(1)
     primary.lags_ns = {1: 60_000 * MS}
-    judge(primary)
+    update_silence_timeout(primary)
     assert primary.silence_ns == LAG_SILENCE_NS_MAX
     adopt(backup, 0)
     assert backup.silence_ns == backup.timing.silence_ns
@@ -45,6 +45,6 @@ def test_no_lag_makes_a_group_wait_for_ever_or_not_at_all():
 def test_nothing_is_decided_before_a_quorum_has_spoken():
     primary = member(0)
     primary.silence_ns = 700 * MS
-    judge(primary)
+    update_silence_timeout(primary)
 
     assert primary.silence_ns == 700 * MS

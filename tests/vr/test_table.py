@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from fusee.base.ids import OpNumber
 from fusee.log.batch import BatchKind, build_batch, decode_batch
 from fusee.log.superblock import BatchId, Member
-from fusee.vr.reconfig.members import GUESTS_FROM, Table, sections_of, table_after
+from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable, sections_of, table_after
 
 OLD = tuple(Member(i, f"r{i}", f"r{i}:7001", bytes([i]) * 16) for i in range(3))
 NEW = replace(OLD[1], incarnation=b"another disk....")
@@ -22,12 +22,12 @@ def test_the_last_batch_of_an_epoch_holds_the_next_table(level):
 
     table = table_after(decode_batch(batch.data))
 
-    assert table == Table(4, members, BatchId(5, batch.hash), format_level=level)
+    assert table == MemberTable(4, members, BatchId(5, batch.hash), format_level=level)
     assert len(sections) == level, "the first release reads a batch with exactly one section"
 
 
 def test_who_takes_over_a_slot_is_somebody_else():
-    before, after = Table(1, OLD), Table(2, (OLD[0], NEW, OLD[2]))
+    before, after = MemberTable(1, OLD), MemberTable(2, (OLD[0], NEW, OLD[2]))
 
     assert before.place_of(OLD[1].incarnation, 1) == 1
     assert after.place_of(OLD[1].incarnation, 1) == GUESTS_FROM + 1

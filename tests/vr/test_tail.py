@@ -9,24 +9,24 @@ from hypothesis import strategies as st
 from fusee.base.ids import OpNumber
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import NOTHING, Place
+from fusee.vr.messages import NOTHING, BodyState
 from fusee.vr.tail import Entry, LogTail, entry_of
 
 GROUP = b"a group of tests"
 
 
-def tail_of(*places: Place) -> LogTail:
+def tail_of(*places: BodyState) -> LogTail:
     tail = LogTail()
     for op, place in enumerate(places, start=1):
         batch = build_batch(GROUP, 1, 1, OpNumber(op), tail.head.hash, 0, 0, [(0, b"x")])
         entry = entry_of(batch, place)
-        if place is Place.DAMAGED:
+        if place is BodyState.DAMAGED:
             entry.batch, entry.size_bytes = None, 0
         tail.append(entry)
     return tail
 
 
-PLACES = st.lists(st.sampled_from(list(Place)), max_size=12)
+PLACES = st.lists(st.sampled_from(list(BodyState)), max_size=12)
 
 
 @given(PLACES, st.integers(0, 15))
@@ -43,8 +43,8 @@ def test_forgetting_keeps_the_head_and_everything_from_the_first_damage_on(place
 @given(PLACES)
 def test_durable_ends_before_the_first_op_that_is_not(places):
     first = tail_of(*places).first_not_durable(0)
-    assert all(place is Place.DURABLE for place in places[: first - 1])
-    assert first == len(places) + 1 or places[first - 1] is not Place.DURABLE
+    assert all(place is BodyState.DURABLE for place in places[: first - 1])
+    assert first == len(places) + 1 or places[first - 1] is not BodyState.DURABLE
 
 
 @given(st.lists(st.integers(0, 900), max_size=12), st.integers(0, 4000))
@@ -53,7 +53,7 @@ def test_what_is_forgotten_for_its_size_is_as_much_as_it_takes_and_no_more(sizes
     for op, size in enumerate(sizes, start=1):
         groups = [(0, b"x" * size)]
         batch = build_batch(GROUP, 1, 1, OpNumber(op), tail.head.hash, 0, 0, groups)
-        tail.append(entry_of(batch, Place.DURABLE))
+        tail.append(entry_of(batch, BodyState.DURABLE))
     before = [entry.size_bytes for entry in tail.after(0)]
     tail.forget(tail.head_op, kept_batches=len(sizes), kept_bytes=bytes_max)
     op = tail.base.op
@@ -63,17 +63,17 @@ def test_what_is_forgotten_for_its_size_is_as_much_as_it_takes_and_no_more(sizes
 
 
 def test_replacing_the_end_keeps_the_rest_and_checks_the_chain():
-    tail = tail_of(*[Place.DURABLE] * 4)
+    tail = tail_of(*[BodyState.DURABLE] * 4)
     other = build_batch(GROUP, 1, 2, OpNumber(3), tail.id_at(2).hash, 0, 0, [(0, b"other")])
-    tail.replace_after(2, [entry_of(other, Place.DURABLE)])
+    tail.replace_after(2, [entry_of(other, BodyState.DURABLE)])
     assert tail.head == BatchId(3, other.hash)
     with pytest.raises(AssertionError, match="chain"):
-        tail.replace_after(1, [Entry(2, b"2" * 16, b"another before..", Place.DURABLE, None)])
+        tail.replace_after(1, [Entry(2, b"2" * 16, b"another before..", BodyState.DURABLE, None)])
 
 
 def test_a_gap_is_no_next_op():
-    tail = tail_of(Place.DURABLE)
+    tail = tail_of(BodyState.DURABLE)
     skipped = build_batch(GROUP, 1, 1, OpNumber(3), tail.head.hash, 0, 0, [(0, b"x")])
     with pytest.raises(AssertionError, match="dense"):
-        tail.append(entry_of(skipped, Place.MEMORY))
+        tail.append(entry_of(skipped, BodyState.MEMORY))
     assert LogTail().head == NOTHING

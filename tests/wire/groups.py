@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 
 from fusee.log.superblock import Member
-from fusee.wire.hello import Self, certificate_name
+from fusee.wire.hello import LocalIdentity, certificate_name
 
 GROUP = b"the group we try"
 NAMES = ("a", "b", "c")
@@ -40,12 +40,12 @@ def replica(name: str, *, epoch: int = 1, life: int = 0, group: bytes = GROUP, *
     slot = NAMES.index(name)
     table = members(**lives)
     own = Member(slot, name, ADDRESSES[name], incarnation(slot, life))
-    return Self("orders", slot, own.incarnation, "1.2.3", group, epoch, table, own=own)
+    return LocalIdentity("orders", slot, own.incarnation, "1.2.3", group, epoch, table, own=own)
 
 
-def blank(name: str) -> Self:
+def blank(name: str) -> LocalIdentity:
     slot = NAMES.index(name)
-    return Self("orders", slot, incarnation(slot), "1.2.3")
+    return LocalIdentity("orders", slot, incarnation(slot), "1.2.3")
 
 
 def certificate(*names: str, cluster: str = "orders") -> frozenset[str]:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from fusee.api.envelopes import Answer, BadCall, Call, Forget, decode, encode
 from fusee.api.requests import Count, Newest, Query, Result, Runs, Show, Signal, Start
 from fusee.base.limits import ID_BYTES_MAX, PAYLOAD_BYTES_MAX
-from fusee.wire.calls import Began, Elsewhere, Refused, Taken, Value
+from fusee.wire.calls import ErrorReply, NotPrimaryReply, SignalReply, StartReply, ValueReply
 
 ASKED = (
     Start("a", "order", "1", b"{}", bytes(16), "fail", "allow"),
@@ -23,11 +23,11 @@ ASKED = (
     Count("running"),
 )
 ANSWERED = (
-    Began(1, started_by_me=True, input_differs=False),
-    Taken(input_differs=True),
-    Value(b"42"),
-    Refused(b"{}", 7),
-    Elsewhere(may_have_begun=False),
+    StartReply(1, started_by_me=True, input_differs=False),
+    SignalReply(input_differs=True),
+    ValueReply(b"42"),
+    ErrorReply(b"{}", 7),
+    NotPrimaryReply(may_have_begun=False),
 )
 SAID = (
     *(Call(number, 30_000, asked) for number, asked in enumerate(ASKED, start=1)),

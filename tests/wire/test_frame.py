@@ -13,15 +13,15 @@ from fusee.base.limits import WIRE_FRAME_BYTES_MAX
 from fusee.wire.frame import (
     HEADER_SIZE,
     BadFrame,
-    Frame,
     FrameDecoder,
-    FrameFault,
-    FrameKind,
+    WireFrame,
+    WireFrameFault,
+    WireFrameKind,
     encode_frame,
     encode_parts,
 )
 
-frames = st.lists(st.tuples(st.sampled_from(FrameKind), st.binary(max_size=60)), max_size=6)
+frames = st.lists(st.tuples(st.sampled_from(WireFrameKind), st.binary(max_size=60)), max_size=6)
 
 
 def cut(data, places):
@@ -60,8 +60,8 @@ def test_an_answer_in_parts_is_whole_again(body, part_bytes):
     found, fault = read([b"".join(encode_parts(body, part_bytes))])
 
     assert b"".join(frame.body for frame in found) == body
-    assert [frame.kind for frame in found[:-1]] == [FrameKind.PART] * (len(found) - 1)
-    assert found[-1].kind is FrameKind.LAST
+    assert [frame.kind for frame in found[:-1]] == [WireFrameKind.PART] * (len(found) - 1)
+    assert found[-1].kind is WireFrameKind.LAST
     assert fault is None
 
 
@@ -82,7 +82,7 @@ def test_a_stream_that_ends_within_a_frame_is_cut_off(sent, data):
     found, fault = read([whole[:end]])
 
     assert len(found) == len(sent) - 1
-    assert fault is FrameFault.CUT_OFF
+    assert fault is WireFrameFault.CUT_OFF
 
 
 @given(frames.filter(bool), st.integers(0, 7), st.integers(0, 500))
@@ -94,7 +94,7 @@ def test_a_flipped_bit_never_gives_more_than_was_sent(sent, bit, place):
 
     assert sum(len(frame.body) for frame in found) <= len(whole)
     assert len(found) <= len(whole) // HEADER_SIZE
-    assert fault is None or isinstance(fault, FrameFault)
+    assert fault is None or isinstance(fault, WireFrameFault)
 
 
 def flips(frame, size_bytes):
@@ -105,7 +105,7 @@ def flips(frame, size_bytes):
         yield bytes(changed)
 
 
-@pytest.mark.parametrize("kind", FrameKind)
+@pytest.mark.parametrize("kind", WireFrameKind)
 def test_nobody_waits_for_the_body_of_a_damaged_header(kind):
     for data in flips(encode_frame(kind, b"some words"), HEADER_SIZE):
         decoder = FrameDecoder()
@@ -114,7 +114,9 @@ def test_nobody_waits_for_the_body_of_a_damaged_header(kind):
             decoder.take()
 
 
-@pytest.mark.parametrize("kind", sorted({*FrameKind} - {FrameKind.MESSAGE, FrameKind.CALL}))
+@pytest.mark.parametrize(
+    "kind", sorted({*WireFrameKind} - {WireFrameKind.MESSAGE, WireFrameKind.CALL})
+)
 def test_no_damaged_hello_question_or_answer_is_handed_on(kind):
     frame = encode_frame(kind, b"some ", b"words")
 
@@ -124,13 +126,13 @@ def test_no_damaged_hello_question_or_answer_is_handed_on(kind):
 @pytest.mark.parametrize(
     ("header", "fault"),
     [
-        (b"G", FrameFault.NOT_A_FRAME),
-        (b"GET / HTTP/1.1\r\n", FrameFault.NOT_A_FRAME),
-        (b"fz\x02", FrameFault.OTHER_VERSION),
-        (b"fz\x01\x00", FrameFault.UNKNOWN_KIND),
-        (b"fz\x01\x09", FrameFault.UNKNOWN_KIND),
-        (b"fz\x01\x01" + struct.pack("<I", WIRE_FRAME_BYTES_MAX + 1), FrameFault.TOO_LARGE),
-        (b"fz\x01\x01" + struct.pack("<I", WIRE_FRAME_BYTES_MAX), FrameFault.CUT_OFF),
+        (b"G", WireFrameFault.NOT_A_FRAME),
+        (b"GET / HTTP/1.1\r\n", WireFrameFault.NOT_A_FRAME),
+        (b"fz\x02", WireFrameFault.OTHER_VERSION),
+        (b"fz\x01\x00", WireFrameFault.UNKNOWN_KIND),
+        (b"fz\x01\x09", WireFrameFault.UNKNOWN_KIND),
+        (b"fz\x01\x01" + struct.pack("<I", WIRE_FRAME_BYTES_MAX + 1), WireFrameFault.TOO_LARGE),
+        (b"fz\x01\x01" + struct.pack("<I", WIRE_FRAME_BYTES_MAX), WireFrameFault.CUT_OFF),
     ],
 )
 def test_each_fault_is_named_at_the_first_byte_that_shows_it(header, fault):
@@ -143,7 +145,7 @@ def test_after_a_fault_nothing_more_is_kept_or_given():
     with pytest.raises(BadFrame):
         decoder.take()
 
-    decoder.feed(encode_frame(FrameKind.REQUEST, b"later"))
+    decoder.feed(encode_frame(WireFrameKind.REQUEST, b"later"))
 
     with pytest.raises(BadFrame, match="not a frame"):
         decoder.take()
@@ -153,7 +155,7 @@ def test_after_a_fault_nothing_more_is_kept_or_given():
 
 
 def test_the_limit_is_of_the_body():
-    frame = encode_frame(FrameKind.REQUEST, b"12345")
+    frame = encode_frame(WireFrameKind.REQUEST, b"12345")
 
-    assert read([frame], body_bytes_max=5) == ([Frame(FrameKind.REQUEST, b"12345")], None)
-    assert read([frame], body_bytes_max=4) == ([], FrameFault.TOO_LARGE)
+    assert read([frame], body_bytes_max=5) == ([WireFrame(WireFrameKind.REQUEST, b"12345")], None)
+    assert read([frame], body_bytes_max=4) == ([], WireFrameFault.TOO_LARGE)

@@ -8,9 +8,9 @@ import pytest
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.hello import (
     PEER_FORMAT,
+    HandshakeRefusal,
     Purpose,
-    Refusal,
-    Refused,
+    RefusalReason,
     Welcome,
     answer,
     check_welcome,
@@ -42,9 +42,9 @@ def test_the_first_release_is_let_in_until_the_group_commits_a_later_level(level
     as_caller = check_welcome(a, 1, old_welcome, None, purpose)
 
     for said, name in ((as_listener, "a"), (as_caller, "b")):
-        assert isinstance(said, Refused) == (level == 2)
+        assert isinstance(said, HandshakeRefusal) == (level == 2)
         if level == 2:
-            assert said.reason is Refusal.OTHER_FORMAT
+            assert said.reason is RefusalReason.OTHER_FORMAT
             assert f"committed format level 2, and replica {name} " in said.text
             assert "reads only level 1. Upgrade Fusee" in said.text
 
@@ -67,7 +67,7 @@ def without_last_field(said):
 )
 def test_who_does_not_belong_is_refused_by_name(caller, listener, reason, advice):
     refused = call(caller, listener)
-    assert isinstance(refused, Refused)
+    assert isinstance(refused, HandshakeRefusal)
     assert refused.reason == reason
     assert advice in refused.text
 
@@ -76,8 +76,8 @@ def test_a_slot_that_is_not_in_the_table_is_no_member():
     me = replica("b")
     smaller = msgspec.structs.replace(me, members=me.members[1:])
     refused = call(replica("a"), smaller)
-    assert isinstance(refused, Refused)
-    assert refused.reason is Refusal.NOT_A_MEMBER
+    assert isinstance(refused, HandshakeRefusal)
+    assert refused.reason is RefusalReason.NOT_A_MEMBER
 
 
 def test_who_knows_a_later_table_is_let_in_for_this_replica_is_to_learn_of_it():
@@ -88,8 +88,8 @@ def test_another_format_is_refused_with_both_releases():
     hello = hello_of(replica("a"), 1, Purpose.PROTOCOL)
     hello = msgspec.structs.replace(hello, format=PEER_FORMAT + 1, version="9.0")
     refused = answer(replica("b"), hello, None)
-    assert isinstance(refused, Refused)
-    assert refused.reason is Refusal.OTHER_FORMAT
+    assert isinstance(refused, HandshakeRefusal)
+    assert refused.reason is RefusalReason.OTHER_FORMAT
     assert "1.2.3" in refused.text
     assert "9.0" in refused.text
 
@@ -108,8 +108,8 @@ def test_a_certificate_of_another_replica_does_not_serve(names):
         call(replica("a"), replica("b"), names=names),
         check_welcome(replica("b"), 0, call(replica("b"), replica("a"), wants=0), names),
     ):
-        assert isinstance(refused, Refused)
-        assert refused.reason is Refusal.INDEX_MISMATCH
+        assert isinstance(refused, HandshakeRefusal)
+        assert refused.reason is RefusalReason.INDEX_MISMATCH
         assert "a.orders.fusee.internal" in refused.text
 
 
@@ -122,7 +122,7 @@ def test_a_later_table_needs_a_certificate_of_the_same_cluster():
     caller = replica("a", epoch=2, life=1, a=1)
     assert isinstance(call(caller, replica("b"), names=certificate("new")), Welcome)
     refused = call(caller, replica("b"), names=certificate("new", cluster="payments"))
-    assert isinstance(refused, Refused)
+    assert isinstance(refused, HandshakeRefusal)
 
 
 @pytest.mark.parametrize(
@@ -150,14 +150,14 @@ def test_a_later_epoch_lets_nobody_pass_for_another_member(claimed, purpose, sho
 def test_a_listener_that_is_another_one_is_not_believed():
     me = replica("a")
     for welcome, reason in (
-        (call(replica("a"), replica("c"), wants=2), Refusal.OTHER_REPLICA),
+        (call(replica("a"), replica("c"), wants=2), RefusalReason.OTHER_REPLICA),
         (
             Welcome(PEER_FORMAT, b"another group!!!", 1, bytes(16), 1, "1.2.3"),
-            Refusal.UNKNOWN_CLUSTER,
+            RefusalReason.UNKNOWN_CLUSTER,
         ),
         (
             Welcome(PEER_FORMAT, me.group_id, 1, b"another boot dir", 1, "1.2.3"),
-            Refusal.OTHER_INCARNATION,
+            RefusalReason.OTHER_INCARNATION,
         ),
     ):
         refused = check_welcome(me, 1, welcome, None)

@@ -13,34 +13,34 @@ from fusee.base.limits import HELLO_BYTES_MAX
 from fusee.log.superblock import (
     LogBase,
     Member,
-    Stored,
     Superblock,
+    SuperblockVersion,
     decode_copy,
     encode_copy,
     store,
 )
 from fusee.wire.admin_messages import (
-    AskStanding,
-    Begun,
+    CreateGroup,
     Drain,
-    Found,
+    GetStatus,
     GiveUp,
     HandOver,
-    History,
     LeaveView,
-    No,
-    PeerStanding,
+    OperationStarted,
+    PeerReport,
     Release,
+    RequestRefusal,
     Reserve,
     Reserved,
-    Standing,
+    StatusReply,
     ViewBegun,
+    ViewHistoryReply,
     decode_answer,
     decode_question,
     encode,
 )
-from fusee.wire.frame import HEADER_SIZE, BadFrame, FrameKind, encode_frame
-from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refused
+from fusee.wire.frame import HEADER_SIZE, BadFrame, WireFrameKind, encode_frame
+from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal
 from fusee.wire.member_table import is_table
 from fusee.wire.session import Session
 from tests.support.standings import GROUP, blank, standing, table
@@ -51,9 +51,9 @@ identities = st.binary(min_size=16, max_size=16)
 slots = st.integers(0, 4)
 views = st.integers(0, 2**63 - 1)
 questions = st.one_of(
-    st.builds(AskStanding),
+    st.builds(GetStatus),
     st.builds(Reserve, identities, slots),
-    st.builds(Found, identities, st.sampled_from((table(), table(5)))),
+    st.builds(CreateGroup, identities, st.sampled_from((table(), table(5)))),
     st.builds(Release, identities),
     st.builds(HandOver, identities, views, slots),
     st.builds(Drain, identities, st.booleans()),
@@ -66,9 +66,9 @@ answers = st.one_of(
     st.builds(standing, slots.map(lambda slot: slot % 3), view=views),
     st.builds(blank, slots.map(lambda slot: slot % 3), name=texts),
     st.builds(Reserved, identities),
-    st.builds(Begun),
-    st.builds(No, texts, texts),
-    st.builds(History, st.lists(begun, max_size=3).map(tuple)),
+    st.builds(OperationStarted),
+    st.builds(RequestRefusal, texts, texts),
+    st.builds(ViewHistoryReply, st.lists(begun, max_size=3).map(tuple)),
 )
 
 
@@ -95,7 +95,7 @@ def test_damaged_bytes_are_refused_or_are_another_message(question, answer, data
             heard = decode(bytes(body[: data.draw(st.integers(0, len(body)))]))
         except BadFrame:
             continue
-        if isinstance(heard, Standing):
+        if isinstance(heard, StatusReply):
             assert heard.view >= 0
             assert not heard.members or is_table(heard.members)
 
@@ -135,13 +135,13 @@ def test_the_largest_tables_fit_a_question_and_a_superblock():
         Member(slot, f"{slot}" * 63, f"{slot}" * 260, bytes([slot]) * 16) for slot in range(5)
     )
     assert is_table(largest)
-    assert len(encode(Found(GROUP, largest))) < HELLO_BYTES_MAX
+    assert len(encode(CreateGroup(GROUP, largest))) < HELLO_BYTES_MAX
     superblock = Superblock(GROUP, bytes(16), LogBase(1, 0), members=largest, outside=largest)
-    assert isinstance(decode_copy(encode_copy(store(superblock, None), 0), 0), Stored)
+    assert isinstance(decode_copy(encode_copy(store(superblock, None), 0), 0), SuperblockVersion)
 
 
 def test_a_negative_lag_is_no_answer():
-    odd = standing(0, peers=(PeerStanding(1, lag_ops=-3),))
+    odd = standing(0, peers=(PeerReport(1, lag_ops=-3),))
     with pytest.raises(BadFrame, match="bad body"):
         decode_answer(encode(odd))
 
@@ -151,7 +151,7 @@ def test_a_later_release_may_say_more_and_have_new_words():
     known["peers"][0]["mood"] = "fine"
     later = msgspec.msgpack.encode({**known, "mood": "fine"})
     heard = decode_answer(later)
-    assert isinstance(heard, Standing)
+    assert isinstance(heard, StatusReply)
     assert heard.status == "dreaming"
 
 
@@ -159,25 +159,25 @@ def test_a_later_release_may_say_more_and_have_new_words():
 
 
 def hello(format: int = ADMIN_FORMAT) -> bytes:
-    return encode_frame(FrameKind.HELLO, msgspec.msgpack.encode(AdminHello(format)))
+    return encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(AdminHello(format)))
 
 
-def said_by(session: Session) -> AdminWelcome | Refused:
+def said_by(session: Session) -> AdminWelcome | HandshakeRefusal:
     body = session.take_output()[HEADER_SIZE:]
-    return msgspec.msgpack.decode(body, type=AdminWelcome | Refused)
+    return msgspec.msgpack.decode(body, type=AdminWelcome | HandshakeRefusal)
 
 
 @pytest.mark.parametrize("me", [replica("a"), blank_self("a")], ids=["member", "blank"])
 @pytest.mark.parametrize("names", [None, certificate("c"), certificate("bastion")])
 def test_whoever_is_of_the_cluster_may_ask_any_replica(me, names):
     session = Session(me, names)
-    question = encode_frame(FrameKind.REQUEST, encode(AskStanding()))
+    question = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
     assert session.receive(hello() + question) == []
     assert said_by(session) == AdminWelcome(ADMIN_FORMAT, "1.2.3")
     assert session.visitor is not None
     frame = session.take_decoder().take()
     assert frame is not None
-    assert decode_question(frame.body) == AskStanding()
+    assert decode_question(frame.body) == GetStatus()
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_other_operators_are_refused_by_name(names, format, reason):
     session = Session(replica("a"), names)
     session.receive(hello(format))
     refused = said_by(session)
-    assert isinstance(refused, Refused)
+    assert isinstance(refused, HandshakeRefusal)
     assert refused.reason == reason
     assert session.visitor is None
     assert session.is_over

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from fusee.base.limits import HELLO_BYTES_MAX
 from fusee.log.superblock import BatchId
 from fusee.vr.messages import Commit, ExitView, GetBatches, encode
-from fusee.wire.frame import FrameFault, FrameKind, encode_frame
-from fusee.wire.hello import Purpose, Refusal
+from fusee.wire.frame import WireFrameFault, WireFrameKind, encode_frame
+from fusee.wire.hello import Purpose, RefusalReason
 from fusee.wire.session import Session, message_frame
 from tests.wire.groups import GROUP, blank, certificate, replica
 
@@ -91,20 +91,20 @@ def test_a_stranger_s_bytes_are_refused_and_nothing_is_heard(data):
 
 def test_who_is_not_let_in_cannot_make_a_replica_keep_much():
     listener = Session(replica("b"), None)
-    listener.receive(encode_frame(FrameKind.HELLO, bytes(HELLO_BYTES_MAX + 1))[:20])
+    listener.receive(encode_frame(WireFrameKind.HELLO, bytes(HELLO_BYTES_MAX + 1))[:20])
     assert listener.ended is not None
-    assert listener.ended.reason is FrameFault.TOO_LARGE
+    assert listener.ended.reason is WireFrameFault.TOO_LARGE
 
 
 @pytest.mark.parametrize(
     ("data", "fault"),
     [
-        (message_frame(GROUP, b"\xc1"), FrameFault.BAD_BODY),
-        (message_frame(b"another group!!!", b"\x90"), FrameFault.DAMAGED),
-        (encode_frame(FrameKind.MESSAGE, b"short"), FrameFault.DAMAGED),
-        (encode_frame(FrameKind.HELLO, b"\x90"), FrameFault.UNEXPECTED_KIND),
-        (encode_frame(FrameKind.REQUEST, b"\x90"), FrameFault.UNEXPECTED_KIND),
-        (b"GET / HTTP/1.1\r\n\r\n", FrameFault.NOT_A_FRAME),
+        (message_frame(GROUP, b"\xc1"), WireFrameFault.BAD_BODY),
+        (message_frame(b"another group!!!", b"\x90"), WireFrameFault.DAMAGED),
+        (encode_frame(WireFrameKind.MESSAGE, b"short"), WireFrameFault.DAMAGED),
+        (encode_frame(WireFrameKind.HELLO, b"\x90"), WireFrameFault.UNEXPECTED_KIND),
+        (encode_frame(WireFrameKind.REQUEST, b"\x90"), WireFrameFault.UNEXPECTED_KIND),
+        (b"GET / HTTP/1.1\r\n\r\n", WireFrameFault.NOT_A_FRAME),
     ],
 )
 def test_what_does_not_belong_into_an_agreed_session_ends_it(data, fault):
@@ -126,14 +126,14 @@ def test_a_message_before_the_hello_is_out_of_turn():
     listener = Session(replica("b"), None)
     listener.receive(message_frame(GROUP, b"\x90"))
     assert listener.ended is not None
-    assert listener.ended.reason is FrameFault.UNEXPECTED_KIND
+    assert listener.ended.reason is WireFrameFault.UNEXPECTED_KIND
 
 
 def test_a_connection_for_calls_carries_no_messages_of_the_protocol():
     _, listener = agreed(Purpose.CALLS)
     listener.receive(frame_of(ExitView(epoch=1, view=3)))
     assert listener.ended is not None
-    assert listener.ended.reason is FrameFault.UNEXPECTED_KIND
+    assert listener.ended.reason is WireFrameFault.UNEXPECTED_KIND
 
 
 def test_a_refusal_reaches_the_caller_with_its_reason():
@@ -144,8 +144,8 @@ def test_a_refusal_reaches_the_caller_with_its_reason():
 
     for session, is_theirs in ((listener, False), (caller, True)):
         assert session.ended is not None
-        assert session.ended.reason is Refusal.NOT_INITIALISED
-        assert session.ended.is_refusal_of_theirs is is_theirs
+        assert session.ended.reason is RefusalReason.NOT_INITIALISED
+        assert session.ended.is_refused_by_peer is is_theirs
 
 
 def test_a_caller_does_not_believe_a_listener_with_another_s_certificate():
@@ -154,7 +154,7 @@ def test_a_caller_does_not_believe_a_listener_with_another_s_certificate():
     listener.receive(caller.take_output())
     caller.receive(listener.take_output())
     assert caller.ended is not None
-    assert caller.ended.reason is Refusal.INDEX_MISMATCH
+    assert caller.ended.reason is RefusalReason.INDEX_MISMATCH
 
 
 def test_a_stream_that_ends_between_frames_is_no_fault():

@@ -16,7 +16,7 @@ from fusee.base.limits import TRAIL_MARKS_MAX
 MS = 1_000_000
 
 
-class Trail:
+class ApplyLagTracker:
     """Marks of what was committed when, for as long as it is not taken in."""
 
     def __init__(self) -> None:

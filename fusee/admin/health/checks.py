@@ -91,7 +91,7 @@ class Check(StrEnum):
     BACKUP = "backup"
 
 
-class Asked(msgspec.Struct, frozen=True):
+class ProbeOptions(msgspec.Struct, frozen=True):
     """What a question may say besides its probe."""
 
     exclude: frozenset[str] = frozenset()
@@ -101,7 +101,7 @@ class Asked(msgspec.Struct, frozen=True):
     """The view that the primary is to lead."""
 
 
-class Found(msgspec.Struct, frozen=True):
+class CheckResult(msgspec.Struct, frozen=True):
     """What came of one check."""
 
     check: Check
@@ -135,42 +135,45 @@ PROBES: dict[str, tuple[Check, ...]] = {
 """Which checks count for whom."""
 
 
-def examine(checks: tuple[Check, ...], vitals: Vitals, asked: Asked) -> tuple[Found, ...]:
+def examine(
+    checks: tuple[Check, ...], vitals: Vitals, asked: ProbeOptions
+) -> tuple[CheckResult, ...]:
     """Return what came of some checks, in their order."""
     return tuple(
-        Found(check, _CHECKS[check](vitals, asked), check in asked.exclude) for check in checks
+        CheckResult(check, _CHECKS[check](vitals, asked), check in asked.exclude)
+        for check in checks
     )
 
 
-def passes(probe: str, vitals: Vitals, asked: Asked) -> bool:
+def passes(probe: str, vitals: Vitals, asked: ProbeOptions) -> bool:
     """Whether nothing is wrong that counts for a probe."""
     return all(found.is_ok for found in examine(PROBES[probe], vitals, asked))
 
 
 def holds(check: Check, vitals: Vitals) -> bool:
     """Whether one check finds nothing wrong."""
-    return not _CHECKS[check](vitals, Asked())
+    return not _CHECKS[check](vitals, ProbeOptions())
 
 
 # ---------------------------------------------------------------- the checks
 
 
-def _loop(vitals: Vitals, asked: Asked) -> str:
+def _loop(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.loop_silent_ms <= LOOP_SILENT_MS_MAX:
         return ""
     return f"the application's event loop has not answered for {vitals.loop_silent_ms / 1000:.1f} s"
 
 
-def _engine(vitals: Vitals, asked: Asked) -> str:
+def _engine(vitals: Vitals, asked: ProbeOptions) -> str:
     return vitals.stopped and f"stopped, and only a new process may go on: {vitals.stopped}"
 
 
-def _startup(vitals: Vitals, asked: Asked) -> str:
+def _startup(vitals: Vitals, asked: ProbeOptions) -> str:
     # A blank replica has nothing to read, and killing it would not found its group (HC-2).
     return "the log is being read" if vitals.stage is Stage.OPENING else ""
 
 
-def _founded(vitals: Vitals, asked: Asked) -> str:
+def _founded(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.stage is not Stage.BLANK:
         return ""
     return (
@@ -179,7 +182,7 @@ def _founded(vitals: Vitals, asked: Asked) -> str:
     )
 
 
-def _serving(vitals: Vitals, asked: Asked) -> str:
+def _serving(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.stage is Stage.CLOSING:
         return "takes no new work: it closes"
     status = vitals.status
@@ -189,7 +192,7 @@ def _serving(vitals: Vitals, asked: Asked) -> str:
     return ""
 
 
-def _view(vitals: Vitals, asked: Asked) -> str:
+def _view(vitals: Vitals, asked: ProbeOptions) -> str:
     status = vitals.status
     if status is None:
         return _not_open(vitals)
@@ -198,7 +201,7 @@ def _view(vitals: Vitals, asked: Asked) -> str:
     return f"the replica is {status.condition} in view {status.view}"
 
 
-def _contact(vitals: Vitals, asked: Asked) -> str:
+def _contact(vitals: Vitals, asked: ProbeOptions) -> str:
     """By what was heard when, never by who is remembered as the primary (HC-3)."""
     status = vitals.status
     if status is None:
@@ -213,7 +216,7 @@ def _contact(vitals: Vitals, asked: Asked) -> str:
     return f"last heard its primary {heard_ms:,.0f} ms ago ({status.silence_ms:,.0f} allowed)"
 
 
-def _lag(vitals: Vitals, asked: Asked) -> str:
+def _lag(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.status is None:
         return _not_open(vitals)
     if vitals.lag_ms is None:
@@ -223,7 +226,7 @@ def _lag(vitals: Vitals, asked: Asked) -> str:
     return f"{vitals.lag_ms:,.0f} ms behind the group ({asked.lag_ms_max:,.0f} allowed)"
 
 
-def _primary(vitals: Vitals, asked: Asked) -> str:
+def _primary(vitals: Vitals, asked: ProbeOptions) -> str:
     """Only with a proof that holds now: a deposed primary may not have noticed (HC-4)."""
     status = vitals.status
     if status is None:
@@ -241,7 +244,7 @@ def _primary(vitals: Vitals, asked: Asked) -> str:
     return ""
 
 
-def _backup(vitals: Vitals, asked: Asked) -> str:
+def _backup(vitals: Vitals, asked: ProbeOptions) -> str:
     status = vitals.status
     if status is None:
         return _not_open(vitals) or "is alone: there is nobody to follow"
@@ -255,7 +258,7 @@ def _not_open(vitals: Vitals) -> str:
     return "not open yet" if vitals.stage in (Stage.OPENING, Stage.BLANK) else ""
 
 
-_CHECKS: dict[Check, Callable[[Vitals, Asked], str]] = {
+_CHECKS: dict[Check, Callable[[Vitals, ProbeOptions], str]] = {
     Check.LOOP: _loop,
     Check.ENGINE: _engine,
     Check.STARTUP: _startup,

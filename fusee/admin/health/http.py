@@ -31,7 +31,7 @@ class BadHead(Exception):
         self.code = code
 
 
-class Request(msgspec.Struct, frozen=True):
+class HttpRequest(msgspec.Struct, frozen=True):
     """What is asked: a path without its first slash, and the query behind it."""
 
     is_head: bool
@@ -39,7 +39,7 @@ class Request(msgspec.Struct, frozen=True):
     query: str
 
 
-def read_head(head: bytes) -> Request:
+def read_head(head: bytes) -> HttpRequest:
     """Return the request of a head, `HEAD_END` included. Raises `BadHead`."""
     first, *lines = head.removesuffix(HEAD_END).split(b"\r\n")
     request = _REQUEST.fullmatch(first)
@@ -55,7 +55,7 @@ def read_head(head: bytes) -> Request:
     if request[1].decode("ascii") not in METHODS:
         raise BadHead(405, WRONG_METHOD)
     name, _, query = request[2].decode("ascii").partition("?")
-    return Request(request[1] == b"HEAD", name, query)
+    return HttpRequest(request[1] == b"HEAD", name, query)
 
 
 def write_answer(page: Page, *, is_head: bool = False) -> bytes:

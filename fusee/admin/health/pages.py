@@ -12,13 +12,13 @@ from urllib.parse import parse_qsl
 
 import msgspec
 
-from fusee.admin.health.checks import PROBES, Asked, Check, examine, passes
+from fusee.admin.health.checks import PROBES, Check, ProbeOptions, examine, passes
 from fusee.base.version import __version__
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.admin.health.checks import Found, Vitals
+    from fusee.admin.health.checks import CheckResult, Vitals
 
 STATUS = "status"
 """The page that says everything and is well as long as somebody can say it."""
@@ -90,7 +90,7 @@ def _metrics(vitals: Vitals) -> Page:
     return Page(200, MEDIA_TYPE, exposition_of(vitals))
 
 
-def _read(query: str) -> tuple[Asked, list[str]]:
+def _read(query: str) -> tuple[ProbeOptions, list[str]]:
     """Return what a query asks, and the checks in it that do not exist. Raises ValueError."""
     exclude: set[str] = set()
     numbers: dict[str, int] = {}
@@ -107,26 +107,26 @@ def _read(query: str) -> tuple[Asked, list[str]]:
             raise ValueError(f"{name}={value!r}: a whole number")
         else:
             numbers[name] = int(value)
-    asked = Asked(frozenset(exclude), view=numbers.get("view"))
+    asked = ProbeOptions(frozenset(exclude), view=numbers.get("view"))
     if "max_lag_ms" in numbers:
         asked = msgspec.structs.replace(asked, lag_ms_max=float(numbers["max_lag_ms"]))
     return asked, sorted(exclude.difference(Check))
 
 
-def _line(found: Found) -> str:
+def _line(found: CheckResult) -> str:
     if found.is_excluded:
         return f"[+]{found.check} excluded: ok"
     return f"[-]{found.check} failed: {found.trouble}" if found.trouble else f"[+]{found.check} ok"
 
 
-def _by_name(found: Iterable[Found]) -> dict[str, Any]:
+def _by_name(found: Iterable[CheckResult]) -> dict[str, Any]:
     return {
         one.check: {"ok": one.is_ok, "excluded": one.is_excluded, "trouble": one.trouble}
         for one in found
     }
 
 
-def _everything(vitals: Vitals, asked: Asked) -> dict[str, Any]:
+def _everything(vitals: Vitals, asked: ProbeOptions) -> dict[str, Any]:
     fields = msgspec.structs.asdict(vitals)
     del fields["measurements"]
     return {

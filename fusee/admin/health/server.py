@@ -19,7 +19,7 @@ from fusee.base.addresses import join_address
 from fusee.base.limits import HEALTH_CONNECTIONS_MAX
 from fusee.io.host import fork
 from fusee.io.host.wakeup import wake_loop
-from fusee.io.net.refusal_counter import Refusals
+from fusee.io.net.refusal_counter import RefusalCounter
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -42,7 +42,7 @@ class HealthServer:
         self._is_over = asyncio.Event()
         self._open: dict[asyncio.StreamWriter, bool] = {}  # Whether it has asked; oldest first.
         self._answering: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
-        self._refused = Refusals()
+        self._refused = RefusalCounter()
         self._thread: Thread | None = None
 
     def open(self, host: str, port: int) -> None:

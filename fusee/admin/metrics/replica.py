@@ -21,7 +21,7 @@ from fusee.admin.status.group_view import BEHIND, CUT_OFF, SET_BACK, flags_of
 from fusee.base.version import __version__
 from fusee.vr.quorum import quorum_size
 from fusee.vr.status import NodeStatus, PeerStatus
-from fusee.wire.admin_messages import Status
+from fusee.wire.admin_messages import ReplicaCondition
 
 Samples = Mapping[tuple[str, ...], float | None]
 """By the values of a metric's labels. None is not known."""
@@ -95,14 +95,18 @@ def _identity(vitals: Vitals) -> Samples:
 
 def _status(vitals: Vitals) -> Samples:
     if vitals.stopped:
-        word = Status.STOPPED
+        word = ReplicaCondition.STOPPED
     elif vitals.status is not None:
-        word = Status(vitals.status.condition)
+        word = ReplicaCondition(vitals.status.condition)
     elif vitals.stage is Stage.BLANK:
-        word = Status.BLANK
+        word = ReplicaCondition.BLANK
     else:
-        word = Status.RECOVERING if vitals.stage is Stage.OPENING else Status.NORMAL
-    return {(one.value,): one is word for one in Status}
+        word = (
+            ReplicaCondition.RECOVERING
+            if vitals.stage is Stage.OPENING
+            else ReplicaCondition.NORMAL
+        )
+    return {(one.value,): one is word for one in ReplicaCondition}
 
 
 def _is_primary(vitals: Vitals) -> bool:

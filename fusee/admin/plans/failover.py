@@ -11,19 +11,19 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.candidates import candidates_of
-from fusee.admin.status.group_view import Part
-from fusee.wire.admin_messages import Status
+from fusee.admin.status.group_view import ReplicaRole
+from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
     from fusee.admin.status.candidates import Candidate
-    from fusee.admin.status.group_view import GroupView, Leader, ReplicaView
+    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 
-class CannotMove(Exception):
+class FailoverRefused(Exception):
     """The lead stays where it is; the text says why, and what to do."""
 
 
-class Move(msgspec.Struct, frozen=True):
+class FailoverPlan(msgspec.Struct, frozen=True):
     """A planned handover."""
 
     primary: ReplicaView
@@ -34,11 +34,12 @@ class Move(msgspec.Struct, frozen=True):
     """What was ordered by then; a quorum has it before this is done."""
 
 
-def plan_move(view: GroupView, to: str | None) -> Move:
-    """Return who hands over to whom. Raises `CannotMove` with the reason of every candidate."""
+def plan_move(view: GroupView, to: str | None) -> FailoverPlan:
+    """Return who hands over to whom. Raises `FailoverRefused` with the reason of every
+    candidate."""
     leader = view.primary
     if leader is None:
-        raise CannotMove(
+        raise FailoverRefused(
             f"{view.reasons[0].text}: there is nobody to hand over the lead. A quorum elects a"
             " primary by itself"
         )
@@ -46,7 +47,7 @@ def plan_move(view: GroupView, to: str | None) -> Move:
     told = "".join(f"\n  {line}" for line in lines_of(candidates))
     primary = view.replicas[leader.slot]
     if to == primary.name:
-        raise CannotMove(f"{to} leads already, view {leader.view}")
+        raise FailoverRefused(f"{to} leads already, view {leader.view}")
     eligible = [one for one in candidates if one.is_eligible]
     chosen = next((one for one in eligible if to in (None, one.replica.name)), None)
     if chosen is None:
@@ -54,8 +55,8 @@ def plan_move(view: GroupView, to: str | None) -> Move:
         advice = (
             f"\nTry: fusee cluster failover --to {eligible[0].replica.name}" if eligible else ""
         )
-        raise CannotMove(f"{who}{told}\nnothing was changed{advice}")
-    return Move(primary, leader.view, chosen.replica, primary.durable_op or 0)
+        raise FailoverRefused(f"{who}{told}\nnothing was changed{advice}")
+    return FailoverPlan(primary, leader.view, chosen.replica, primary.durable_op or 0)
 
 
 def lines_of(candidates: tuple[Candidate, ...]) -> list[str]:
@@ -71,20 +72,24 @@ def lines_of(candidates: tuple[Candidate, ...]) -> list[str]:
 def who_suspects(view: GroupView) -> list[ReplicaView]:
     """Return who is asked to leave the view of a primary that does not answer.
 
-    Raises `CannotMove` where a primary answers, or no quorum is there to elect another one.
+    Raises `FailoverRefused` where a primary answers, or no quorum is there to elect another one.
     """
     if view.primary is not None:
-        raise CannotMove(f"{view.primary.replica} leads and answers: leave out --unplanned")
+        raise FailoverRefused(f"{view.primary.replica} leads and answers: leave out --unplanned")
     if view.answering < view.quorum:
-        raise CannotMove(
+        raise FailoverRefused(
             f"{view.reasons[0].text}. Only a quorum can choose a primary without losing what was"
             " acknowledged, so nothing here forces one: bring replicas back. If they are gone for"
             " good, see: fusee cluster recover --help"
         )
-    return [one for one in view.replicas if one.status == Status.NORMAL and one.role is Part.NONE]
+    return [
+        one
+        for one in view.replicas
+        if one.status == ReplicaCondition.NORMAL and one.role is ReplicaRole.NONE
+    ]
 
 
-def outcome_of(view: GroupView, ended_view: int, head_op: int) -> Leader | None:
+def outcome_of(view: GroupView, ended_view: int, head_op: int) -> PrimaryInfo | None:
     """Return who leads after a view, once a quorum has everything in the new one; None before."""
     leader = view.primary
     if leader is None or leader.view <= ended_view or (view.confirmed_op or 0) < head_op:

@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
     from fusee.admin.status.group_view import GroupView
     from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
 
-def members_since(view: GroupView, new: Sequence[Standing]) -> tuple[Member, ...]:
+def members_since(view: GroupView, new: Sequence[StatusReply]) -> tuple[Member, ...]:
     """Return the rows of the new ones if they are the members that a growth adds; else none."""
     rows = tuple(row for said in new if (row := joined_as(view, said)) is not None)
     size = max((len(said.members) for said in new), default=0)
@@ -26,7 +26,7 @@ def members_since(view: GroupView, new: Sequence[Standing]) -> tuple[Member, ...
     return rows if are_last and len(rows) == len(new) else ()
 
 
-def slots_of(view: GroupView, new: Sequence[Standing]) -> list[int]:
+def slots_of(view: GroupView, new: Sequence[StatusReply]) -> list[int]:
     """Return the slot of each new replica, in their order. Raises `CannotJoin`."""
     count = len(view.replicas)
     next_size = next((size for size in GROUP_SIZES if size > count), None)

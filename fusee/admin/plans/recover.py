@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.group_view import NO_PART
-from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.log.superblock import Role
 from fusee.vr.quorum import quorum_size
 
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from fusee.admin.status.replies import Asked
-    from fusee.io.wal.read_only import Remains
+    from fusee.io.wal.read_only import ReadOnlyLog
     from fusee.log.superblock import Member, Superblock
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
-_SILENT = (Trouble.CONNECTION_REFUSED, Trouble.NO_ANSWER, Trouble.NO_ROUTE)
+_SILENT = (PollFailure.CONNECTION_REFUSED, PollFailure.NO_ANSWER, PollFailure.NO_ROUTE)
 """What it looks like where nobody is."""
 
 
@@ -33,7 +33,7 @@ class CannotRecover(Exception):
     """It must not be, or not with these directories; the text says what to do."""
 
 
-class Outlook(msgspec.Struct, frozen=True):
+class RecoveryPlan(msgspec.Struct, frozen=True):
     """What is kept and what may be lost. Times are microseconds of group time, None if unknown."""
 
     group_id: bytes
@@ -55,7 +55,7 @@ class Outlook(msgspec.Struct, frozen=True):
     """Of each member that has no part in this, why."""
 
 
-def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outlook:
+def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> RecoveryPlan:
     """Return what becomes of a group; `remains` are its directories that are left, by path.
 
     Raises `CannotRecover`.
@@ -71,9 +71,9 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
     if strange:
         raise CannotRecover(f"{strange[0]} is of another group than {best}: name those of one")
     for address in asked:
-        if isinstance(address, Unheard) and address.trouble not in _SILENT:
+        if isinstance(address, NoReply) and address.trouble not in _SILENT:
             raise CannotRecover(f"a member may be there, and cannot be asked: {address.text}")
-    heard = [one.standing for one in asked if isinstance(one, Heard)]
+    heard = [one.standing for one in asked if isinstance(one, Reply)]
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
     others = [one for path, one in remains.items() if path != best]
     last_op = log.last_op(others)
@@ -90,7 +90,7 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
                 f" {log.log.head.op:,}). Stop it, and name its directory as well"
             )
     commit_op = min(log.commit_op, last_op)
-    return Outlook(
+    return RecoveryPlan(
         superblock.group_id,
         latest.epoch,
         latest.members,
@@ -105,13 +105,15 @@ def look_ahead(remains: Mapping[str, Remains], asked: Sequence[Asked]) -> Outloo
     )
 
 
-def _newest(remains: Mapping[str, Remains]) -> str:
+def _newest(remains: Mapping[str, ReadOnlyLog]) -> str:
     """Return the directory of the newest log that reaches all that is known to be decided."""
     decided = max(one.commit_op for one in remains.values())
     return max(remains, key=lambda at: (min(remains[at].log.head.op, decided), remains[at].rank))
 
 
-def _check_lost(latest: Superblock, remains: Collection[Remains], ours: Sequence[Standing]) -> None:
+def _check_lost(
+    latest: Superblock, remains: Collection[ReadOnlyLog], ours: Sequence[StatusReply]
+) -> None:
     """Refuse where a quorum of the members is there: then nothing needs to be lost."""
     newest = max(ours, key=lambda one: one.epoch, default=None)
     table = latest.members
@@ -130,7 +132,7 @@ def _check_lost(latest: Superblock, remains: Collection[Remains], ours: Sequence
 
 
 def _missing(
-    table: Sequence[Member], remains: Collection[Remains], asked: Sequence[Asked]
+    table: Sequence[Member], remains: Collection[ReadOnlyLog], asked: Sequence[Asked]
 ) -> Iterator[str]:
     """Say of each member whose directory is not given what is found at its address."""
     there = {one.superblock.incarnation for one in remains}
@@ -139,7 +141,7 @@ def _missing(
         one = found.get(member.address)
         if member.incarnation in there or one is None:
             continue
-        if isinstance(one, Unheard):
+        if isinstance(one, NoReply):
             yield f"{member.name}: {one.text}"
         elif one.standing.incarnation == member.incarnation:
             yield f"{member.name}: it answers, and stays in the old group: stop it"
@@ -147,7 +149,7 @@ def _missing(
             yield f"{member.name}: at {one.address} another directory answers"
 
 
-def _time_of(log: Remains, op: int) -> int | None:
+def _time_of(log: ReadOnlyLog, op: int) -> int | None:
     checkpoint = log.superblock.checkpoint
     batch = log.batch(op) if op else None
     if batch is not None:

@@ -9,10 +9,10 @@ from fusee.admin.plans.add_learners import CannotJoin, check_apart, check_new, j
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, ReplicaView
     from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
 
-def successor_of(view: GroupView, name: str, new: Standing) -> Member | None:
+def successor_of(view: GroupView, name: str, new: StatusReply) -> Member | None:
     """Return the row of who answers with `new`, if nothing is left to do for a replacement.
 
     No table says whose place a member took: one of another name counts once `name` is gone.
@@ -22,7 +22,7 @@ def successor_of(view: GroupView, name: str, new: Standing) -> Member | None:
     return None if is_still_there else row
 
 
-def check_old(view: GroupView, old: ReplicaView, new: Standing, *, is_sure: bool) -> None:
+def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: bool) -> None:
     """Check that a member may be replaced by who answers with `new`. Raises `CannotJoin`."""
     if len(view.replicas) == 1:
         raise CannotJoin(
@@ -39,7 +39,7 @@ def check_old(view: GroupView, old: ReplicaView, new: Standing, *, is_sure: bool
 
 
 def check_again(
-    now: GroupView, old: ReplicaView, new: Standing, row: Member, *, is_sure: bool
+    now: GroupView, old: ReplicaView, new: StatusReply, row: Member, *, is_sure: bool
 ) -> None:
     """Check that a later look still allows to put `row` in for `old`. Raises `CannotJoin`."""
     there = now.replicas[old.slot]

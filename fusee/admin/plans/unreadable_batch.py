@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.group_view import NO_PART
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.wire.admin_messages import GiveUp
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ class CannotDecide(Exception):
     """Nothing is given up; the text says why, and what to do."""
 
 
-class Open(msgspec.Struct, frozen=True):
+class OpenBatch(msgspec.Struct, frozen=True):
     """Where the log of the next view is open."""
 
     op: int
@@ -38,14 +38,14 @@ class Open(msgspec.Struct, frozen=True):
     """Members that do not answer, and might have it."""
 
 
-def find_open(view: GroupView, asked: Sequence[Asked]) -> Open | None:
+def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
     """Return the batch that a group waits for a word about; None if nobody says so.
 
     Raises `CannotDecide` while a member answers that has not said yet what it has.
     """
     if view.primary is not None:
         return None
-    standings = [one.standing for one in asked if isinstance(one, Heard)]
+    standings = [one.standing for one in asked if isinstance(one, Reply)]
     ours = [one for one in standings if one.group_id == view.group_id and one.undecided is not None]
     if not ours:
         return None
@@ -59,7 +59,7 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> Open | None:
                 f"{one.name} answers, and has not said yet whether it has op {found.op:,}. It is in"
                 f" status {one.status}: look again in a moment"
             )
-    return Open(
+    return OpenBatch(
         found.op,
         found.hash,
         max(max(one.head_op, one.undecided.doubt_op) for one in ours if one.undecided),
@@ -68,12 +68,12 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> Open | None:
     )
 
 
-def question_of(view: GroupView, found: Open) -> GiveUp:
+def question_of(view: GroupView, found: OpenBatch) -> GiveUp:
     """Return what every member that answers is told."""
     return GiveUp(view.group_id, found.op, found.hash)
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class DecisionOutcome(msgspec.Struct, frozen=True):
     """What is known of the batch once somebody leads."""
 
     is_dropped: bool
@@ -84,7 +84,7 @@ class Outcome(msgspec.Struct, frozen=True):
     """Members that were silent, and do not follow the new log."""
 
 
-def outcome_of(found: Open, now: GroupView, since_ms: float) -> Outcome:
+def outcome_of(found: OpenBatch, now: GroupView, since_ms: float) -> DecisionOutcome:
     """Return what a look with a primary says of a batch that was open `since_ms` ago.
 
     A log that reaches the op proves nothing: the new view may have ordered another batch there.
@@ -95,7 +95,7 @@ def outcome_of(found: Open, now: GroupView, since_ms: float) -> Outcome:
     # A primary leads once all that it inherited is committed.
     is_shorter = (now.commit_op or 0) < found.op
     away = tuple(one.name for one in silent if not one.does_its_part)
-    return Outcome(is_shorter or not back, back, away)
+    return DecisionOutcome(is_shorter or not back, back, away)
 
 
 def _was_heard(replica: ReplicaView, since_ms: float) -> bool:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from fusee.admin.messages import Answer, Request, decode_answer, encode_message
 from fusee.admin.socket.address import SOCKET_FILE, owner_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
-from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_frame
+from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,7 +32,7 @@ class OwnerLost(Exception):
         self.was_sent = was_sent
 
 
-class Owner:
+class OwnerClient:
     """A connection to the process that owns a directory."""
 
     def __init__(self, connection: socket.socket, timeout_s: float) -> None:
@@ -40,7 +40,7 @@ class Owner:
         self._timeout_s = timeout_s
 
     @classmethod
-    def connect(cls, directory: Path, timeout_s: float) -> Owner:
+    def connect(cls, directory: Path, timeout_s: float) -> OwnerClient:
         """Connect. Raises `NoOwner`, `OwnerLost` when it does not take us, other OSErrors."""
         deadline = time.monotonic() + timeout_s
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -61,7 +61,7 @@ class Owner:
         was_sent = False
         try:
             self._connection.settimeout(self._timeout_s)
-            self._connection.sendall(encode_frame(FrameKind.REQUEST, encode_message(request)))
+            self._connection.sendall(encode_frame(WireFrameKind.REQUEST, encode_message(request)))
             was_sent = True
             return decode_answer(self._receive(deadline))
         except TimeoutError:
@@ -85,11 +85,11 @@ class Owner:
                 decoder.feed(data)
             body += frame.body
             if len(body) > ADMIN_ANSWER_BYTES_MAX:
-                raise BadFrame(FrameFault.TOO_LARGE)
-            if frame.kind is FrameKind.LAST:
+                raise BadFrame(WireFrameFault.TOO_LARGE)
+            if frame.kind is WireFrameKind.LAST:
                 return body
-            if frame.kind is not FrameKind.PART:
-                raise BadFrame(FrameFault.UNEXPECTED_KIND, frame.kind.name)
+            if frame.kind is not WireFrameKind.PART:
+                raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
 
     def close(self) -> None:
         """End the connection."""

@@ -31,8 +31,8 @@ from fusee.admin.socket.address import SOCKET_FILE, bind_owner, unbind_owner
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
 from fusee.base.logging import logger
 from fusee.io.host import fork
-from fusee.io.net.refusal_counter import Refusals
-from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_parts
+from fusee.io.net.refusal_counter import RefusalCounter
+from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_parts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,7 +54,7 @@ class AdminServer:
     """Serves one engine on `owner.sock` in its directory. Lives on the engine's loop."""
 
     def __init__(self, directory: Path, target: AdminTarget, *, idle_s: float = IDLE_S) -> None:
-        self.refused = Refusals()
+        self.refused = RefusalCounter()
         """Frames refused so far, by reason."""
         self._directory = directory
         self._target = target
@@ -192,8 +192,8 @@ class AdminServer:
                     decoder.finish()
                     return None
                 decoder.feed(data)
-        if frame.kind is not FrameKind.REQUEST:
-            raise BadFrame(FrameFault.UNEXPECTED_KIND, frame.kind.name)
+        if frame.kind is not WireFrameKind.REQUEST:
+            raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
         return decode_request(frame.body)
 
     async def _send(self, connection: socket.socket, answer: Answer) -> None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.connectivity import together
-from fusee.admin.status.group_view import Part
+from fusee.admin.status.group_view import ReplicaRole
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class Candidate(msgspec.Struct, frozen=True):
 
 def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
     """Return every replica but the primary, the best candidate first."""
-    found = [_candidate(one) for one in view.replicas if one.role is not Part.PRIMARY]
+    found = [_candidate(one) for one in view.replicas if one.role is not ReplicaRole.PRIMARY]
     return tuple(sorted(found, key=_rank))
 
 
@@ -44,7 +44,7 @@ def _candidate(replica: ReplicaView) -> Candidate:
     why_not = ""
     if not replica.is_reachable:
         why_not = replica.text
-    elif replica.role is not Part.BACKUP:
+    elif replica.role is not ReplicaRole.BACKUP:
         why_not = f"status {replica.status}, view {replica.view}: it does not follow the primary"
     elif "repairing" in replica.flags:
         why_not = "it is repairing its log"
@@ -83,5 +83,7 @@ def loss_of(view: GroupView, name: str) -> Loss | None:
     who = "; ".join([names, *leaving, *repairing, *apart])
     said = f"{len(left)} of {len(view.replicas)} would go on ({who})"
     if len(left) < view.quorum:
-        return Loss(False, f"{said}, and {view.quorum} are needed", lost.role is Part.PRIMARY)
-    return Loss(True, f"{said}; {view.quorum} are needed", lost.role is Part.PRIMARY)
+        return Loss(
+            False, f"{said}, and {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY
+        )
+    return Loss(True, f"{said}; {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY)

@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.status.group_view import Part
+from fusee.admin.status.group_view import ReplicaRole
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from fusee.admin.status.group_view import ReplicaView
-    from fusee.admin.status.replies import Heard
+    from fusee.admin.status.replies import Reply
 
 
 def with_links(
-    replicas: Sequence[ReplicaView], by_slot: Mapping[int, Heard]
+    replicas: Sequence[ReplicaView], by_slot: Mapping[int, Reply]
 ) -> tuple[ReplicaView, ...]:
     """Return the members, each backup with whom it misses of those that do their part."""
     names = {one.slot: one.name for one in replicas if one.does_its_part}
@@ -31,7 +31,7 @@ def with_links(
         return tuple(names[peer.slot] for peer in peers if not peer.is_connected)
 
     return tuple(
-        replace(one, unconnected=missed_by(one.slot)) if one.role is Part.BACKUP else one
+        replace(one, unconnected=missed_by(one.slot)) if one.role is ReplicaRole.BACKUP else one
         for one in replicas
     )
 

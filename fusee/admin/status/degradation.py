@@ -9,22 +9,22 @@ from fusee.admin.status.group_view import (
     CUT_OFF,
     RESERVED,
     SET_BACK,
-    Part,
     Reason,
     ReasonCode,
+    ReplicaRole,
     ReplicaView,
 )
 from fusee.vr.clocks import APART_US_MAX
-from fusee.wire.admin_messages import Status
+from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
-    from fusee.admin.status.replies import Heard
+    from fusee.admin.status.replies import Reply
 
 
-def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
+def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     """Return what is wrong with a member, None for nothing."""
     name = replica.name
-    if replica.status == Status.BLANK:
+    if replica.status == ReplicaCondition.BLANK:
         what = "has not joined yet" if RESERVED in replica.flags else "has lost its directory"
         return Reason(ReasonCode.REPLICA_BLANK, f"{name} {what}", name)
     if replica.trouble == SET_BACK:
@@ -32,11 +32,11 @@ def reason_of(replica: ReplicaView, leader: Heard | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_SET_BACK, text, name)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
-    if replica.status != Status.NORMAL:
+    if replica.status != ReplicaCondition.NORMAL:
         return Reason(ReasonCode.REPLICA_NOT_NORMAL, f"{name} in status {replica.status}", name)
     if CUT_OFF in replica.flags:
         return Reason(ReasonCode.REPLICA_CUT_OFF, f"{name} cut off from the primary", name)
-    if leader is not None and replica.role is Part.NONE:
+    if leader is not None and replica.role is ReplicaRole.NONE:
         text = f"{name} in view {replica.view}, which is not that of the primary"
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
     if "disputed" in replica.flags:

@@ -18,28 +18,28 @@ from fusee.admin.status.follower_lag import as_backup
 from fusee.admin.status.group_view import (
     HAS_LOG,
     SET_BACK,
+    ForeignReplica,
     GroupView,
     LastKnown,
-    Leader,
-    Part,
+    PrimaryInfo,
     Reason,
     ReasonCode,
+    ReplicaRole,
     ReplicaView,
     State,
-    Stray,
     flags_of,
 )
 from fusee.admin.status.learners import as_blank, is_to_join, newcomers_of
-from fusee.admin.status.replies import Asked, Heard, Unheard, group_of
+from fusee.admin.status.replies import Asked, NoReply, Reply, group_of
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size
-from fusee.wire.admin_messages import PeerStanding, Status
+from fusee.wire.admin_messages import PeerReport, ReplicaCondition
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from fusee.log.superblock import Member
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
 
 class _Answers(msgspec.Struct, frozen=True):
@@ -48,9 +48,9 @@ class _Answers(msgspec.Struct, frozen=True):
     epoch: int
     members: tuple[Member, ...]
     """The latest table that anybody knows, if only one whom it has replaced."""
-    newest: Heard
+    newest: Reply
     """The member that has come furthest."""
-    by_slot: dict[int, Heard]
+    by_slot: dict[int, Reply]
     """Members that answered."""
     others: tuple[Asked, ...]
     """Whatever else was asked."""
@@ -76,13 +76,13 @@ class _Answers(msgspec.Struct, frozen=True):
 
 
 def judge(
-    asked: Sequence[Asked], earlier: Iterable[Heard] = (), group_id: bytes = b""
+    asked: Sequence[Asked], earlier: Iterable[Reply] = (), group_id: bytes = b""
 ) -> GroupView | None:
     """Return the group that is meant, else that of most answers; None if nobody answered.
 
     `earlier` are answers of earlier looks: they say only what was last known of the silent.
     """
-    if not any(isinstance(one, Heard) for one in asked):
+    if not any(isinstance(one, Reply) for one in asked):
         return None
     answers = _sorted(asked, group_id)
     if answers is None:
@@ -125,7 +125,7 @@ def judge(
     )
 
 
-def _state(leader: Heard | None, reasons: Sequence[Reason]) -> State:
+def _state(leader: Reply | None, reasons: Sequence[Reason]) -> State:
     if leader is None:
         return State.UNAVAILABLE
     return State.DEGRADED if reasons else State.HEALTHY
@@ -137,7 +137,7 @@ def _state(leader: Heard | None, reasons: Sequence[Reason]) -> State:
 def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
     """Find who of the group answered; None if nobody did."""
     meant = group_id or group_of(asked, sorted(one.address for one in asked))
-    founded = [one for one in asked if isinstance(one, Heard) and one.standing.members]
+    founded = [one for one in asked if isinstance(one, Reply) and one.standing.members]
     ours = [one for one in founded if one.standing.group_id == meant]
     if not ours:
         return None
@@ -154,11 +154,15 @@ def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
     return _Answers(latest.epoch, latest.members, newest, by_slot, others)
 
 
-def _is_normal_in(standing: Standing, view: int) -> bool:
-    return standing.status == Status.NORMAL and standing.view == view and not standing.is_abdicated
+def _is_normal_in(standing: StatusReply, view: int) -> bool:
+    return (
+        standing.status == ReplicaCondition.NORMAL
+        and standing.view == view
+        and not standing.is_abdicated
+    )
 
 
-def _claims(answers: _Answers) -> list[Heard]:
+def _claims(answers: _Answers) -> list[Reply]:
     """Return who leads: one, none, or against all rules two of one view."""
     claims = [
         one
@@ -172,31 +176,31 @@ def _claims(answers: _Answers) -> list[Heard]:
     return [one for one in claims if one.standing.view == view]
 
 
-def _leader_of(standing: Standing) -> Leader:
-    return Leader(standing.name, standing.slot, standing.view, standing.view_since_us)
+def _leader_of(standing: StatusReply) -> PrimaryInfo:
+    return PrimaryInfo(standing.name, standing.slot, standing.view, standing.view_since_us)
 
 
-def _confirmed_op(leader: Standing, quorum: int) -> int:
+def _confirmed_op(leader: StatusReply, quorum: int) -> int:
     """Return how far a quorum has acknowledged the log to this primary, in its own view (N-2)."""
     acked = [OpNumber(peer.durable_op or 0) for peer in leader.peers]
     return quorum_op([OpNumber(leader.durable_op), *acked], quorum)
 
 
-def _last_primary(answers: _Answers) -> Leader | None:
+def _last_primary(answers: _Answers) -> PrimaryInfo | None:
     """Return who led the last view that any of them was normal in."""
     view = max(one.standing.log_view for one in answers.by_slot.values())
     member = answers.members[view % len(answers.members)]
     is_silent = member.slot not in answers.by_slot
     silent_ms = answers.silence_ms(member.slot) if is_silent else None
-    return Leader(member.name, member.slot, view, silent_ms=silent_ms) if view else None
+    return PrimaryInfo(member.name, member.slot, view, silent_ms=silent_ms) if view else None
 
 
-def _strays(answers: _Answers) -> tuple[Stray, ...]:
+def _strays(answers: _Answers) -> tuple[ForeignReplica, ...]:
     """Return who was asked and is no member's business; they do not count."""
     table = {member.address for member in answers.members}
     return tuple(
-        Stray(
-            one.address, one.text if isinstance(one, Unheard) else _stranger(one.standing, answers)
+        ForeignReplica(
+            one.address, one.text if isinstance(one, NoReply) else _stranger(one.standing, answers)
         )
         for one in answers.others
         if one.address not in table and not _is_to_join(one, answers.newest.standing.group_id)
@@ -204,10 +208,10 @@ def _strays(answers: _Answers) -> tuple[Stray, ...]:
 
 
 def _is_to_join(one: Asked, group_id: bytes) -> bool:
-    return isinstance(one, Heard) and is_to_join(one.standing, group_id)
+    return isinstance(one, Reply) and is_to_join(one.standing, group_id)
 
 
-def _stranger(standing: Standing, answers: _Answers) -> str:
+def _stranger(standing: StatusReply, answers: _Answers) -> str:
     if not standing.members:
         return f"{standing.name} is blank: it belongs to no group"
     if standing.group_id != answers.newest.standing.group_id:
@@ -218,14 +222,14 @@ def _stranger(standing: Standing, answers: _Answers) -> str:
 # ---------------------------------------------------------------- each member
 
 
-def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView:
+def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView:
     standing = heard.standing
     found = ReplicaView(
         slot=member.slot,
         name=member.name,
         address=member.address,
         incarnation=member.incarnation,
-        role=Part.PRIMARY if heard is leader else Part.NONE,
+        role=ReplicaRole.PRIMARY if heard is leader else ReplicaRole.NONE,
         status=standing.status,
         view=standing.view,
         durable_op=standing.durable_op,
@@ -245,36 +249,43 @@ def _answered(member: Member, heard: Heard, leader: Heard | None) -> ReplicaView
     )
     if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
         return found
-    peer = _peer(leader.standing, member.slot) or PeerStanding(member.slot)
+    peer = _peer(leader.standing, member.slot) or PeerReport(member.slot)
     return as_backup(found, peer, leader.standing.head_op)
 
 
-def _repaired_ago_ms(standing: Standing) -> int | None:
+def _repaired_ago_ms(standing: StatusReply) -> int | None:
     """By the replica's own clock, then and now."""
     if not standing.repaired:
         return None
     return max(0, standing.at_us - standing.repaired_at_us) // 1000
 
 
-def _peer(leader: Standing, slot: int) -> PeerStanding | None:
+def _peer(leader: StatusReply, slot: int) -> PeerReport | None:
     return next((peer for peer in leader.peers if peer.slot == slot), None)
 
 
 def _silent(
-    member: Member, answers: _Answers, leader: Heard | None, before: Heard | None
+    member: Member, answers: _Answers, leader: Reply | None, before: Reply | None
 ) -> ReplicaView:
     """Say of a member that did not answer why, and what was known last."""
-    found = ReplicaView(member.slot, member.name, member.address, member.incarnation, Part.UNKNOWN)
+    found = ReplicaView(
+        member.slot, member.name, member.address, member.incarnation, ReplicaRole.UNKNOWN
+    )
     there = next((one for one in answers.others if one.address == member.address), None)
     replace = msgspec.structs.replace
-    if isinstance(there, Heard) and not there.standing.members:
+    if isinstance(there, Reply) and not there.standing.members:
         return as_blank(found, there.standing, answers.epoch)
-    if isinstance(there, Heard) and there.standing.status == Status.LEARNER:
-        return replace(found, role=Part.NONE, status=Status.LEARNER, version=there.standing.version)
+    if isinstance(there, Reply) and there.standing.status == ReplicaCondition.LEARNER:
+        return replace(
+            found,
+            role=ReplicaRole.NONE,
+            status=ReplicaCondition.LEARNER,
+            version=there.standing.version,
+        )
     fault = answers.fault_of(member.slot)
     if fault:
         found = replace(found, trouble=SET_BACK, text=fault)
-    elif isinstance(there, Heard):
+    elif isinstance(there, Reply):
         found = replace(found, trouble="other_replica", text=_stranger(there.standing, answers))
     elif there is not None:
         found = replace(found, trouble=there.trouble, text=there.text)
@@ -284,7 +295,7 @@ def _silent(
 
 
 def _last_known(
-    member: Member, answers: _Answers, leader: Heard | None, before: Heard | None
+    member: Member, answers: _Answers, leader: Reply | None, before: Reply | None
 ) -> LastKnown | None:
     peer = _peer(leader.standing, member.slot) if leader is not None else None
     acked_op = peer.durable_op if peer is not None else None
@@ -305,7 +316,7 @@ def _last_known(
 # ---------------------------------------------------------------- the verdict
 
 
-def _why_nobody_leads(answers: _Answers, claims: Sequence[Heard]) -> Reason:
+def _why_nobody_leads(answers: _Answers, claims: Sequence[Reply]) -> Reason:
     if claims:
         who = " and ".join(sorted(claim.standing.name for claim in claims))
         text = f"{who} lead view {claims[0].standing.view} at once, which must never be"
@@ -323,7 +334,7 @@ def _why_nobody_leads(answers: _Answers, claims: Sequence[Heard]) -> Reason:
 
 def _not_founded(asked: Sequence[Asked]) -> GroupView:
     """Return what there is of a group without a table. A lone engine's id is not the group's."""
-    heard = [one for one in asked if isinstance(one, Heard)]
+    heard = [one for one in asked if isinstance(one, Reply)]
     first = heard[0].standing
     replicas = tuple(
         ReplicaView(
@@ -331,7 +342,7 @@ def _not_founded(asked: Sequence[Asked]) -> GroupView:
             name=one.standing.name,
             address=one.address,
             incarnation=b"",
-            role=Part.NONE,
+            role=ReplicaRole.NONE,
             status=one.standing.status,
             rtt_us=one.took_us,
             version=one.standing.version,
@@ -355,6 +366,8 @@ def _not_founded(asked: Sequence[Asked]) -> GroupView:
         seen_at_us=heard[0].at_us,
         seen_through=first.name,
         replicas=replicas,
-        strays=tuple(Stray(one.address, one.text) for one in asked if isinstance(one, Unheard)),
+        strays=tuple(
+            ForeignReplica(one.address, one.text) for one in asked if isinstance(one, NoReply)
+        ),
         planned=first.named,
     )

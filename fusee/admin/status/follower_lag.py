@@ -11,18 +11,18 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.health.checks import LAG_MS_MAX
-from fusee.admin.status.group_view import BEHIND, CUT_OFF, Part
+from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReplicaRole
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import ReplicaView
-    from fusee.wire.admin_messages import PeerStanding
+    from fusee.wire.admin_messages import PeerReport
 
 CUT_OFF_MS = 2_000
 """A backup that has answered no heartbeat for this long is shown as cut off."""
 
 
-def as_backup(replica: ReplicaView, peer: PeerStanding, head_op: int) -> ReplicaView:
+def as_backup(replica: ReplicaView, peer: PeerReport, head_op: int) -> ReplicaView:
     """Return a replica with what the primary says of it, whose log ends at `head_op`."""
     lag_ops = _lag_ops(peer, head_op, replica.durable_op or 0)
     # Who has everything waits for nothing.
@@ -37,7 +37,7 @@ def as_backup(replica: ReplicaView, peer: PeerStanding, head_op: int) -> Replica
         )
         return replace(found, flags=(*found.flags, CUT_OFF), text=text)
     flags = (*found.flags, BEHIND) if is_behind(lag_ops, lag_ms) else found.flags
-    return replace(found, role=Part.BACKUP, flags=flags)
+    return replace(found, role=ReplicaRole.BACKUP, flags=flags)
 
 
 def is_cut_off(echo_ms: float) -> bool:
@@ -50,7 +50,7 @@ def is_behind(lag_ops: int, lag_ms: float | None) -> bool:
     return lag_ops > WINDOW_BATCHES_MAX if lag_ms is None else lag_ms > LAG_MS_MAX
 
 
-def _lag_ops(peer: PeerStanding, head_op: int, durable_op: int) -> int:
+def _lag_ops(peer: PeerReport, head_op: int, durable_op: int) -> int:
     """By the primary's word, and by the backup's as long as the primary has no ack of this view."""
     if peer.lag_ops is not None:
         return peer.lag_ops

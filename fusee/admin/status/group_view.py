@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.format_levels import INITIAL_LEVEL
-from fusee.wire.admin_messages import Status
+from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
     from fusee.vr.status import NodeStatus
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
 HAS_LOG = "has_log"
 """Flag of a blank replica whose directory has the log of an engine that ran alone."""
@@ -27,7 +27,7 @@ BEHIND = "behind"
 """Flag of a backup whose disk is so far behind that commits would wait for it."""
 
 
-def flags_of(replica: Standing | NodeStatus) -> dict[str, bool]:
+def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
     """Return the flags that a replica knows of itself, and whether each holds."""
     return {
         "abdicated": replica.is_abdicated,
@@ -88,7 +88,12 @@ class ReasonCode(StrEnum):
     """An invariant is broken: two replicas lead one view."""
 
 
-NO_PART = (Status.BLANK, Status.LEARNER, Status.BARRED, Status.STOPPED)
+NO_PART = (
+    ReplicaCondition.BLANK,
+    ReplicaCondition.LEARNER,
+    ReplicaCondition.BARRED,
+    ReplicaCondition.STOPPED,
+)
 """Who is in one of these answers, and does not help to make a quorum."""
 
 
@@ -104,7 +109,7 @@ SET_BACK = "set_back"
 """The trouble of such a replica."""
 
 
-class Part(StrEnum):
+class ReplicaRole(StrEnum):
     """What a replica is in its group now."""
 
     PRIMARY = "primary"
@@ -133,7 +138,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     address: str
     incarnation: bytes
     """Of the directory that is the member; empty while there is no table."""
-    role: Part
+    role: ReplicaRole
     status: str | None = None
     view: int | None = None
     durable_op: int | None = None
@@ -173,7 +178,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def does_its_part(self) -> bool:
         """Whether it leads, or follows who does."""
-        return self.role in (Part.PRIMARY, Part.BACKUP)
+        return self.role in (ReplicaRole.PRIMARY, ReplicaRole.BACKUP)
 
     @property
     def keeps_up(self) -> bool:
@@ -186,7 +191,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.keeps_up and "repairing" not in self.flags
 
 
-class Leader(msgspec.Struct, frozen=True):
+class PrimaryInfo(msgspec.Struct, frozen=True):
     """Who leads, or did."""
 
     replica: str
@@ -198,14 +203,14 @@ class Leader(msgspec.Struct, frozen=True):
     """Of a past one: how long nobody has heard of it."""
 
 
-class Stray(msgspec.Struct, frozen=True):
+class ForeignReplica(msgspec.Struct, frozen=True):
     """An address that was asked and is no member's. It does not count."""
 
     address: str
     text: str
 
 
-class Newcomer(msgspec.Struct, frozen=True):
+class Learner(msgspec.Struct, frozen=True):
     """A replica that is to be a member, and is none yet. It does not count."""
 
     slot: int
@@ -239,8 +244,8 @@ class GroupView(msgspec.Struct, frozen=True):
     answering: int
     spare: int
     """So many members more can be lost before nothing commits; 0 while nothing does."""
-    primary: Leader | None
-    last_primary: Leader | None
+    primary: PrimaryInfo | None
+    last_primary: PrimaryInfo | None
     """Only where there is no primary."""
     confirmed_op: int | None
     """So far a quorum has acknowledged the log to the primary since its view began."""
@@ -250,8 +255,8 @@ class GroupView(msgspec.Struct, frozen=True):
     seen_through: str
     """A replica whose table of members this is."""
     replicas: tuple[ReplicaView, ...]
-    strays: tuple[Stray, ...]
-    newcomers: tuple[Newcomer, ...] = ()
+    strays: tuple[ForeignReplica, ...]
+    newcomers: tuple[Learner, ...] = ()
     planned: tuple[str, ...] = ()
     """While there is no group: where its replicas are to be, by the application's code."""
     format_level: int = INITIAL_LEVEL

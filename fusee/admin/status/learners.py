@@ -7,20 +7,20 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.plans.init import may_finish
-from fusee.admin.status.group_view import RESERVED, Newcomer, Part, ReplicaView
-from fusee.admin.status.replies import Heard
-from fusee.wire.admin_messages import Status
+from fusee.admin.status.group_view import RESERVED, Learner, ReplicaRole, ReplicaView
+from fusee.admin.status.replies import Reply
+from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.status.replies import Asked
-    from fusee.wire.admin_messages import Standing
+    from fusee.wire.admin_messages import StatusReply
 
 
 def newcomers_of(
-    newest: Standing, leader: Standing | None, others: Sequence[Asked]
-) -> tuple[Newcomer, ...]:
+    newest: StatusReply, leader: StatusReply | None, others: Sequence[Asked]
+) -> tuple[Learner, ...]:
     """Return those that the primary waits for, and those that have been prepared to join.
 
     `newest` is of the member that has come furthest, `others` are of whoever is no member.
@@ -29,30 +29,39 @@ def newcomers_of(
     said = {
         one.standing.incarnation: one.standing
         for one in others
-        if isinstance(one, Heard)
+        if isinstance(one, Reply)
         and is_to_join(one.standing, newest.group_id)
         and one.standing.incarnation not in members
     }
-    found: dict[bytes, Newcomer] = {
-        key: Newcomer(one.slot, one.name, one.address, one.status) for key, one in said.items()
+    found: dict[bytes, Learner] = {
+        key: Learner(one.slot, one.name, one.address, one.status) for key, one in said.items()
     }
     learners = {one.slot: one for one in leader.learners} if leader is not None else {}
     for row in leader.coming if leader is not None else ():
         learner = learners.get(row.slot)
         lag_ops = learner.lag_ops if learner is not None else None
-        found[row.incarnation] = Newcomer(
-            row.slot, row.name, row.address, Status.LEARNER, lag_ops, is_awaited=True
+        found[row.incarnation] = Learner(
+            row.slot, row.name, row.address, ReplicaCondition.LEARNER, lag_ops, is_awaited=True
         )
     return tuple(sorted(found.values(), key=lambda one: one.slot))
 
 
-def as_blank(member: ReplicaView, there: Standing, epoch: int) -> ReplicaView:
+def as_blank(member: ReplicaView, there: StatusReply, epoch: int) -> ReplicaView:
     """Return a member at whose address a blank replica answers."""
     is_awaited = there.incarnation == member.incarnation and may_finish(member.slot, epoch)
     flags = (RESERVED,) if is_awaited else ()
-    return replace(member, role=Part.NONE, status=Status.BLANK, version=there.version, flags=flags)
+    return replace(
+        member,
+        role=ReplicaRole.NONE,
+        status=ReplicaCondition.BLANK,
+        version=there.version,
+        flags=flags,
+    )
 
 
-def is_to_join(standing: Standing, group_id: bytes) -> bool:
+def is_to_join(standing: StatusReply, group_id: bytes) -> bool:
     """Whether a replica is kept for a slot of a group, or learns its log already."""
-    return standing.group_id == group_id and standing.status in (Status.BLANK, Status.LEARNER)
+    return standing.group_id == group_id and standing.status in (
+        ReplicaCondition.BLANK,
+        ReplicaCondition.LEARNER,
+    )

@@ -20,22 +20,22 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from fusee.admin.status.replies import Asked, Heard, Trouble, Unheard
+from fusee.admin.status.replies import Asked, NoReply, PollFailure, Reply
 from fusee.base.addresses import split_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.io.net.tls import is_out_of_date
 from fusee.wire.admin_messages import (
     Answer,
-    AskStanding,
-    No,
+    GetStatus,
     Question,
-    Standing,
+    RequestRefusal,
+    StatusReply,
     decode_answer,
     encode,
 )
 from fusee.wire.body import Body, body_decoder
-from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_frame
-from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, Refusal, Refused
+from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_frame
+from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal, RefusalReason
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -50,13 +50,15 @@ _ROUNDS = 3
 """All together may take as long as so many, one after the other."""
 _READ_BYTES = 64 * 1024
 _encode_hello = msgspec.msgpack.Encoder().encode
-_decode_welcome: Callable[[Body], AdminWelcome | Refused] = body_decoder(AdminWelcome | Refused)
+_decode_welcome: Callable[[Body], AdminWelcome | HandshakeRefusal] = body_decoder(
+    AdminWelcome | HandshakeRefusal
+)
 
 
 class NoAnswer(Exception):
     """A replica did not answer. `was_sent`: it may have done what was asked."""
 
-    def __init__(self, trouble: Trouble, text: str, *, was_sent: bool) -> None:
+    def __init__(self, trouble: PollFailure, text: str, *, was_sent: bool) -> None:
         super().__init__(text)
         self.trouble = trouble
         self.was_sent = was_sent
@@ -72,15 +74,15 @@ async def ask(
             return await call.ask(question)
     except TimeoutError:
         text = f"no answer from {address} within {timeout_s:g} s"
-        raise NoAnswer(Trouble.NO_ANSWER, text, was_sent=call.was_sent) from None
+        raise NoAnswer(PollFailure.NO_ANSWER, text, was_sent=call.was_sent) from None
     except BadFrame as bad:
         text = f"what listens at {address} is no replica that this release understands ({bad})"
-        raise NoAnswer(Trouble.NOT_UNDERSTOOD, text, was_sent=call.was_sent) from None
+        raise NoAnswer(PollFailure.NOT_UNDERSTOOD, text, was_sent=call.was_sent) from None
     except OSError as error:
         trouble, text = _told(error, address, tls)
         raise NoAnswer(trouble, text, was_sent=call.was_sent) from None
     except ValueError as error:  # An address that another replica's table has.
-        raise NoAnswer(Trouble.NO_ROUTE, str(error), was_sent=False) from None
+        raise NoAnswer(PollFailure.NO_ROUTE, str(error), was_sent=False) from None
     finally:
         call.close()
 
@@ -110,7 +112,7 @@ async def ask_group(
         done, calls = await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED)
         for asked in [task.result() for task in done]:
             found.append(asked)
-            if isinstance(asked, Heard):
+            if isinstance(asked, Reply):
                 standing = asked.standing
                 call([*(member.address for member in standing.members), *standing.named])
     return found
@@ -119,16 +121,20 @@ async def ask_group(
 async def _standing_of(address: str, tls: Tls | None, timeout_s: float) -> Asked:
     start_ns = time.monotonic_ns()
     try:
-        answer = await ask(address, AskStanding(), tls, timeout_s)
+        answer = await ask(address, GetStatus(), tls, timeout_s)
     except NoAnswer as error:
         took_ms = (time.monotonic_ns() - start_ns) // 1_000_000
-        return Unheard(address, error.trouble, str(error), took_ms)
-    if isinstance(answer, Standing):
+        return NoReply(address, error.trouble, str(error), took_ms)
+    if isinstance(answer, StatusReply):
         took_us = (time.monotonic_ns() - start_ns) // 1000
-        return Heard(address, answer, took_us, time.time_ns() // 1000)
-    text = answer.text if isinstance(answer, No) else f"it answered with {type(answer).__name__}"
+        return Reply(address, answer, took_us, time.time_ns() // 1000)
+    text = (
+        answer.text
+        if isinstance(answer, RequestRefusal)
+        else f"it answered with {type(answer).__name__}"
+    )
     took_ms = (time.monotonic_ns() - start_ns) // 1_000_000
-    return Unheard(address, Trouble.NOT_UNDERSTOOD, f"{address}: {text}", took_ms)
+    return NoReply(address, PollFailure.NOT_UNDERSTOOD, f"{address}: {text}", took_ms)
 
 
 class _Call:
@@ -144,18 +150,20 @@ class _Call:
         reader, self._writer = await self._connect(*split_address(self._address))
         decoder = FrameDecoder()
         hello = AdminHello(ADMIN_FORMAT)
-        self._writer.write(encode_frame(FrameKind.HELLO, _encode_hello(hello)))
-        _, body = await self._frame(reader, decoder, (FrameKind.HELLO,))
+        self._writer.write(encode_frame(WireFrameKind.HELLO, _encode_hello(hello)))
+        _, body = await self._frame(reader, decoder, (WireFrameKind.HELLO,))
         self._check_welcome(body)
         self.was_sent = True
-        self._writer.write(encode_frame(FrameKind.REQUEST, encode(question)))
+        self._writer.write(encode_frame(WireFrameKind.REQUEST, encode(question)))
         answer = bytearray()
-        kind = FrameKind.PART
-        while kind is FrameKind.PART:
-            kind, body = await self._frame(reader, decoder, (FrameKind.PART, FrameKind.LAST))
+        kind = WireFrameKind.PART
+        while kind is WireFrameKind.PART:
+            kind, body = await self._frame(
+                reader, decoder, (WireFrameKind.PART, WireFrameKind.LAST)
+            )
             answer += body
             if len(answer) > ADMIN_ANSWER_BYTES_MAX:
-                raise BadFrame(FrameFault.TOO_LARGE)
+                raise BadFrame(WireFrameFault.TOO_LARGE)
         return decode_answer(answer)
 
     def close(self) -> None:
@@ -182,21 +190,21 @@ class _Call:
 
     def _check_welcome(self, body: bytes) -> None:
         said = _decode_welcome(body)
-        if isinstance(said, Refused):
-            is_stranger = said.reason is Refusal.INDEX_MISMATCH
-            trouble = Trouble.NOT_AUTHORISED if is_stranger else Trouble.NOT_UNDERSTOOD
+        if isinstance(said, HandshakeRefusal):
+            is_stranger = said.reason is RefusalReason.INDEX_MISMATCH
+            trouble = PollFailure.NOT_AUTHORISED if is_stranger else PollFailure.NOT_UNDERSTOOD
             raise NoAnswer(trouble, f"{self._address}: {said.text}", was_sent=False)
 
     async def _frame(
-        self, reader: asyncio.StreamReader, decoder: FrameDecoder, kinds: tuple[FrameKind, ...]
-    ) -> tuple[FrameKind, bytes]:
+        self, reader: asyncio.StreamReader, decoder: FrameDecoder, kinds: tuple[WireFrameKind, ...]
+    ) -> tuple[WireFrameKind, bytes]:
         while (frame := decoder.take()) is None:
             data = await reader.read(_READ_BYTES)
             if not data:  # Also within a frame: who dies there is no other release.
                 raise ConnectionResetError("it hung up without an answer")
             decoder.feed(data)
         if frame.kind not in kinds:
-            raise BadFrame(FrameFault.UNEXPECTED_KIND, frame.kind.name)
+            raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
         return frame.kind, frame.body
 
 
@@ -221,26 +229,26 @@ async def _hosts_of(name: str) -> list[str]:
     return await asyncio.wrap_future(found)
 
 
-def _told(error: OSError, address: str, tls: Tls | None) -> tuple[Trouble, str]:
+def _told(error: OSError, address: str, tls: Tls | None) -> tuple[PollFailure, str]:
     """Say what an error of a connection means for whoever looks after the replica."""
     match error:
         case ssl.SSLCertVerificationError():
             what = "that is out of date" if is_out_of_date(error) else "of another authority"
             text = f"{address} shows a certificate {what}: {error.verify_message}"
-            return Trouble.NOT_AUTHORISED, text
+            return PollFailure.NOT_AUTHORISED, text
         case ssl.SSLError() if "ALERT" in (error.reason or ""):
             text = f"{address} does not take our certificate: {error.reason}"
-            return Trouble.NOT_AUTHORISED, text
+            return PollFailure.NOT_AUTHORISED, text
         case ssl.SSLError():
-            return Trouble.NOT_UNDERSTOOD, f"{address} does not speak TLS ({error.reason})"
+            return PollFailure.NOT_UNDERSTOOD, f"{address} does not speak TLS ({error.reason})"
         case ConnectionRefusedError():
-            return Trouble.CONNECTION_REFUSED, f"connection refused at {address}"
+            return PollFailure.CONNECTION_REFUSED, f"connection refused at {address}"
         case socket.gaierror():
-            return Trouble.NO_ROUTE, f"{address}: no such host ({error.strerror})"
+            return PollFailure.NO_ROUTE, f"{address}: no such host ({error.strerror})"
         case ConnectionError() if tls is None:
             text = f"{address} hung up without an answer; if it wants TLS, give --tls-cert"
-            return Trouble.HUNG_UP, text
+            return PollFailure.HUNG_UP, text
         case ConnectionError():
-            return Trouble.HUNG_UP, f"{address} hung up without an answer"
+            return PollFailure.HUNG_UP, f"{address} hung up without an answer"
         case _:
-            return Trouble.NO_ROUTE, f"{address}: {error.strerror or error}"
+            return PollFailure.NO_ROUTE, f"{address}: {error.strerror or error}"

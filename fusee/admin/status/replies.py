@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.wire.admin_messages import Standing
+from fusee.wire.admin_messages import StatusReply
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-class Trouble(StrEnum):
+class PollFailure(StrEnum):
     """Why a replica was not heard. The values are in the JSON of `cluster status`."""
 
     CONNECTION_REFUSED = "connection_refused"
@@ -25,27 +25,27 @@ class Trouble(StrEnum):
     NOT_UNDERSTOOD = "not_understood"
 
 
-class Heard(msgspec.Struct, frozen=True):
+class Reply(msgspec.Struct, frozen=True):
     """A replica that answered."""
 
     address: str
     """Where it was asked, which its own table may call otherwise."""
-    standing: Standing
+    standing: StatusReply
     took_us: int
     at_us: int
     """When, microseconds since 1970 by the clock of whoever asked."""
 
 
-class Unheard(msgspec.Struct, frozen=True):
+class NoReply(msgspec.Struct, frozen=True):
     """An address from which no answer came."""
 
     address: str
-    trouble: Trouble
+    trouble: PollFailure
     text: str
     took_ms: int
 
 
-Asked = Heard | Unheard
+Asked = Reply | NoReply
 
 
 def group_of(asked: Sequence[Asked], seeds: Sequence[str] = ()) -> bytes:
@@ -57,7 +57,7 @@ def group_of(asked: Sequence[Asked], seeds: Sequence[str] = ()) -> bytes:
     founded = {
         one.address: one.standing.group_id
         for one in asked
-        if isinstance(one, Heard) and one.standing.members
+        if isinstance(one, Reply) and one.standing.members
     }
     groups = [founded[seed] for seed in seeds if seed in founded]
     return Counter(groups).most_common(1)[0][0] if groups else b""

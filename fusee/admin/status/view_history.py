@@ -17,7 +17,7 @@ _STARTED = "started"
 """The cause of the first view of a process, which may have begun long before that process."""
 
 
-class Change(msgspec.Struct, frozen=True):
+class ViewHistoryEntry(msgspec.Struct, frozen=True):
     """A view that took the place of another. `before` is None for the oldest one known."""
 
     at_us: int
@@ -30,7 +30,7 @@ class Change(msgspec.Struct, frozen=True):
     """Who had asked for it; empty where nobody had, or nobody remembers."""
 
 
-def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[Change, ...]:
+def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntry, ...]:
     """Return the views of a group, the newest first; `told` is by slot.
 
     When a view began, and how long that took, is its primary's word where there is one. Why it
@@ -40,7 +40,7 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[Change, ...]:
     for slot, views in told.items():
         for begun in views:
             by_view.setdefault(begun.view, {})[slot] = begun
-    found: list[Change] = []
+    found: list[ViewHistoryEntry] = []
     before: ViewBegun | None = None
     for view in sorted(by_view):
         tellers = by_view[view]
@@ -53,7 +53,9 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[Change, ...]:
             movers = [begun for begun in tellers.values() if _started_before(begun, first.at_us)]
         mover = min(movers, key=lambda begun: begun.at_us) if movers else began
         found.append(
-            Change(began.at_us, view, began.primary, before, mover.cause, began.took_ms, mover.by)
+            ViewHistoryEntry(
+                began.at_us, view, began.primary, before, mover.cause, began.took_ms, mover.by
+            )
         )
         before = began
     return tuple(reversed(found))

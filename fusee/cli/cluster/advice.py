@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from fusee.admin.status.group_view import HAS_LOG
 
 if TYPE_CHECKING:
-    from fusee.admin.status.group_view import GroupView, Newcomer
+    from fusee.admin.status.group_view import GroupView, Learner
 
 _CUT_OFF = "An init was cut off; the same command finishes it"
 
@@ -48,7 +48,7 @@ def on_newcomers(view: GroupView) -> list[str]:
     return lines
 
 
-def _told(one: Newcomer) -> str:
+def _told(one: Learner) -> str:
     who = f"{one.name} at {one.address} is to be a member"
     if not one.is_awaited:
         return f"{who} and learns, but nobody waits for it"

@@ -19,7 +19,7 @@ from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
 
 if TYPE_CHECKING:
-    from fusee.admin.plans.unreadable_batch import Open, Outcome
+    from fusee.admin.plans.unreadable_batch import DecisionOutcome, OpenBatch
     from fusee.admin.status.group_view import GroupView
 
 AGAIN_S = 0.05
@@ -77,7 +77,7 @@ def _nothing_open(view: GroupView) -> CommandFailed:
     )
 
 
-def _show(found: Open, output: str) -> None:
+def _show(found: OpenBatch, output: str) -> None:
     if output == JSON:
         print_json(
             {
@@ -99,7 +99,7 @@ def _show(found: Open, output: str) -> None:
     )
 
 
-def _tell(found: Open, now: GroupView, outcome: Outcome, output: str) -> None:
+def _tell(found: OpenBatch, now: GroupView, outcome: DecisionOutcome, output: str) -> None:
     leader = now.primary
     assert leader is not None
     _warn_of_silent(found, outcome)
@@ -116,7 +116,7 @@ def _tell(found: Open, now: GroupView, outcome: Outcome, output: str) -> None:
         )
 
 
-def _warn_of_silent(found: Open, outcome: Outcome) -> None:
+def _warn_of_silent(found: OpenBatch, outcome: DecisionOutcome) -> None:
     """Whoever knows the batch to be committed takes the new log for a fork (B-3)."""
     never = "Never" if outcome.is_dropped else "Unless the batch was kept, never"
     for name in outcome.away:
@@ -128,7 +128,9 @@ def _warn_of_silent(found: Open, outcome: Outcome) -> None:
         )
 
 
-async def _drop(target: GroupTarget, view: GroupView, found: Open, timeout_s: float) -> GroupView:
+async def _drop(
+    target: GroupTarget, view: GroupView, found: OpenBatch, timeout_s: float
+) -> GroupView:
     """Tell everybody until somebody leads: who leads next is not known, and some may restart."""
     deadline = time.monotonic() + timeout_s
     question = msgspec.structs.replace(question_of(view, found), by=asker())

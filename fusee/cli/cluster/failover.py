@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.failover import CannotMove, lines_of, plan_move, who_suspects
+from fusee.admin.plans.failover import FailoverRefused, lines_of, plan_move, who_suspects
 from fusee.admin.status.candidates import candidates_of
 from fusee.cli.cluster.handover import (
     grace_option,
@@ -25,9 +25,9 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, duration, print_json
 
 if TYPE_CHECKING:
-    from fusee.admin.plans.failover import Move
-    from fusee.admin.status.group_view import GroupView, Leader
-    from fusee.wire.admin_messages import CutOff
+    from fusee.admin.plans.failover import FailoverPlan
+    from fusee.admin.status.group_view import GroupView, PrimaryInfo
+    from fusee.wire.admin_messages import InterruptedStep
 
 
 @click.command("failover")
@@ -67,7 +67,7 @@ def failover(
         raise click.UsageError("--to, --unplanned and --follow exclude each other")
     view = founded(target.look())
     start_s = time.monotonic()
-    cut_off: tuple[CutOff, ...] = ()
+    cut_off: tuple[InterruptedStep, ...] = ()
     try:
         if followed_view is not None:
             leader = asyncio.run(until_ended(target, view, followed_view, 0, timeout_s))
@@ -83,7 +83,7 @@ def failover(
             leader, cut_off = asyncio.run(
                 hand_over(target, view, move, grace_s=grace_s, timeout_s=timeout_s)
             )
-    except CannotMove as error:
+    except FailoverRefused as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     _tell(view, leader, cut_off, output, took_s=time.monotonic() - start_s)
     if to is not None and leader.replica != to:
@@ -92,7 +92,7 @@ def failover(
         )
 
 
-async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float) -> Leader:
+async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float) -> PrimaryInfo:
     members = who_suspects(view)
     await suspect(target, view, members)
     # Where none is normal the view change is under way, and ends with a view that is not begun.
@@ -101,7 +101,7 @@ async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float
     return await until_ended(target, view, ended_view, 0, timeout_s)
 
 
-def _confirm(view: GroupView, move: Move, grace_s: float) -> None:
+def _confirm(view: GroupView, move: FailoverPlan, grace_s: float) -> None:
     """Have the operator read what will happen."""
     if not sys.stdin.isatty():
         raise CommandFailed(ExitCode.USAGE, "nobody is there to confirm it; give --yes")
@@ -124,7 +124,12 @@ def _confirm(view: GroupView, move: Move, grace_s: float) -> None:
 
 
 def _tell(
-    view: GroupView, leader: Leader, cut_off: tuple[CutOff, ...], output: str, *, took_s: float
+    view: GroupView,
+    leader: PrimaryInfo,
+    cut_off: tuple[InterruptedStep, ...],
+    output: str,
+    *,
+    took_s: float,
 ) -> None:
     was = view.primary.replica if view.primary is not None else None
     if output == JSON:

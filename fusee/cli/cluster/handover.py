@@ -19,16 +19,23 @@ from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import failure_of_call
 from fusee.cli.options import Seconds, waiting_option
-from fusee.wire.admin_messages import GRACE_MS_MAX, Begun, Drain, HandOver, LeaveView, No
+from fusee.wire.admin_messages import (
+    GRACE_MS_MAX,
+    Drain,
+    HandOver,
+    LeaveView,
+    OperationStarted,
+    RequestRefusal,
+)
 from fusee.wire.hello import TEXT_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.admin.plans.failover import Move
-    from fusee.admin.status.group_view import GroupView, Leader, ReplicaView
+    from fusee.admin.plans.failover import FailoverPlan
+    from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
     from fusee.cli.group_target import GroupTarget
-    from fusee.wire.admin_messages import CutOff
+    from fusee.wire.admin_messages import InterruptedStep
 
 _AGAIN_S = 0.01
 
@@ -60,15 +67,15 @@ def note(text: str) -> None:
 
 
 async def hand_over(
-    target: GroupTarget, view: GroupView, move: Move, *, grace_s: float, timeout_s: float
-) -> tuple[Leader, tuple[CutOff, ...]]:
+    target: GroupTarget, view: GroupView, move: FailoverPlan, *, grace_s: float, timeout_s: float
+) -> tuple[PrimaryInfo, tuple[InterruptedStep, ...]]:
     """Have the primary hand over, once the functions that run have ended or the grace has.
 
     Return who leads then, and which functions were cut off. Fails with 5, 6 or 7.
     """
     question = HandOver(view.group_id, move.view, move.to.slot, round(grace_s * 1000), asker())
     note(f"{move.primary.name} is asked to hand over to {move.to.name}, at op {move.head_op:,}")
-    cut_off: tuple[CutOff, ...] = ()
+    cut_off: tuple[InterruptedStep, ...] = ()
     answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
     try:
         answer = await ask(move.primary.address, question, target.tls, answer_s)
@@ -77,15 +84,15 @@ async def hand_over(
             raise failure_of_call(error) from None
         note(f"{error}: it may have heard")  # What came of it shows in the views.
     else:
-        if isinstance(answer, No):
+        if isinstance(answer, RequestRefusal):
             raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
-        if isinstance(answer, Begun):
+        if isinstance(answer, OperationStarted):
             cut_off = answer.cut_off
             _tell_cut_off(move, answer)
     return await until_ended(target, view, move.view, move.head_op, timeout_s), cut_off
 
 
-def _tell_cut_off(move: Move, begun: Begun) -> None:
+def _tell_cut_off(move: FailoverPlan, begun: OperationStarted) -> None:
     for one in begun.cut_off:
         note(f"step '{one.step}' of run {one.run} was cut off, and runs again")
     if begun.note:
@@ -100,7 +107,7 @@ async def set_drained(
         answer = await ask(replica.address, Drain(view.group_id, is_drained), target.tls)
     except NoAnswer as error:
         raise failure_of_call(error) from None
-    if isinstance(answer, No):
+    if isinstance(answer, RequestRefusal):
         raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
 
 
@@ -114,7 +121,11 @@ async def suspect(target: GroupTarget, view: GroupView, members: Sequence[Replic
         except NoAnswer as error:
             note(str(error))
             return
-        told = answer.text if isinstance(answer, No) else f"{member.name} suspects its primary"
+        told = (
+            answer.text
+            if isinstance(answer, RequestRefusal)
+            else f"{member.name} suspects its primary"
+        )
         note(told)
 
     await asyncio.gather(*(one(member) for member in members))
@@ -122,7 +133,7 @@ async def suspect(target: GroupTarget, view: GroupView, members: Sequence[Replic
 
 async def until_ended(
     target: GroupTarget, view: GroupView, ended_view: int, head_op: int, timeout_s: float
-) -> Leader:
+) -> PrimaryInfo:
     """Return who leads once a view is over and a quorum has its log. Fails with 6."""
     deadline = time.monotonic() + timeout_s
     addresses = [replica.address for replica in view.replicas]

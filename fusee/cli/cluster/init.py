@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.init import CannotFound, carry_out, plan_abort, plan_founding, refused
+from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_founding, refused
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.poll import NoAnswer, ask, ask_group
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, failure_of_call, nobody_answers, seeded_options
 from fusee.cli.options import output_option, waiting_option
@@ -29,7 +29,7 @@ from fusee.wire.admin_messages import Release, Released
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.admin.plans.init import Plan
+    from fusee.admin.plans.init import InitPlan
     from fusee.admin.status.group_view import GroupView
     from fusee.admin.status.replies import Asked
 
@@ -65,7 +65,7 @@ def init(
             asyncio.run(_abort(target))
         else:
             asyncio.run(_init(target, output, log_of, timeout_s))
-    except CannotFound as error:
+    except InitRefused as error:
         raise CommandFailed(ExitCode.REFUSED, str(error)) from None
     except NoAnswer as error:
         raise failure_of_call(error) from None
@@ -93,17 +93,17 @@ async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s:
 
 def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
     """Return the name of the replica that is named, or has a directory of this machine open."""
-    standings = [one.standing for one in asked if isinstance(one, Heard)]
+    standings = [one.standing for one in asked if isinstance(one, Reply)]
     if any(one.name == log_of for one in standings) or not Path(log_of).is_dir():
         return log_of
     incarnation = read_superblock(Path(log_of)).incarnation
     for one in standings:
         if one.incarnation == incarnation:
             return one.name
-    raise CannotFound(f"none of them has {log_of} open: start its application as a replica first")
+    raise InitRefused(f"none of them has {log_of} open: start its application as a replica first")
 
 
-async def _until_led(target: GroupTarget, plan: Plan, timeout_s: float) -> GroupView:
+async def _until_led(target: GroupTarget, plan: InitPlan, timeout_s: float) -> GroupView:
     """Wait until a quorum holds one log. The replicas open their directories meanwhile."""
     deadline = time.monotonic() + timeout_s
     addresses = [*target.seeds, *(place.address for place in plan.places)]

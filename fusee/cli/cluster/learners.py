@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from fusee.admin.plans.add_learners import CannotJoin, NotInTime, epoch_of
+from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import waiting_option
-from fusee.wire.admin_messages import AskStanding, Standing
+from fusee.wire.admin_messages import GetStatus, StatusReply
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,10 +30,10 @@ learning_timeout_option = waiting_option(
 )
 
 
-async def standing_at(target: GroupTarget, address: str) -> Standing:
+async def standing_at(target: GroupTarget, address: str) -> StatusReply:
     """Return how the replica at an address stands. Raises `CannotJoin` and `NoAnswer`."""
-    said = await ask(address, AskStanding(), target.tls)
-    if not isinstance(said, Standing):
+    said = await ask(address, GetStatus(), target.tls)
+    if not isinstance(said, StatusReply):
         raise CannotJoin(f"{address} does not say how it stands")
     return said
 
@@ -54,7 +54,7 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
                 epoch = epoch_of(await ask(primary, asked, target.tls, left_s + MEMBER_S))
             except NoAnswer as error:
                 missing, epoch = str(error), None  # It was lost meanwhile; another one will lead.
-            except NotInTime as error:
+            except JoinTimeout as error:
                 missing = str(error)
                 break
             if epoch is not None:

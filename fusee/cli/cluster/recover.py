@@ -19,9 +19,9 @@ from fusee.cli.group_target import GroupTarget, seeded_options
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
 from fusee.io.disk.new_directory import check_new
-from fusee.io.wal.read_only import Remains, WholeLog, read_remains
+from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_remains
 from fusee.log.superblock import Origin
-from fusee.offline.clone import Copied, copy_directory, cover
+from fusee.offline.clone import CloneResult, copy_directory, cover
 from fusee.offline.directory import closed_directory
 from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig.members import is_replaced
@@ -29,7 +29,7 @@ from fusee.vr.reconfig.members import is_replaced
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.admin.plans.recover import Outlook
+    from fusee.admin.plans.recover import RecoveryPlan
     from fusee.admin.status.replies import Asked
 
 _COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
@@ -95,9 +95,9 @@ def recover(
         )
 
 
-def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, Remains]:
+def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, ReadOnlyLog]:
     """Read all directories that can be read, and keep them closed; say which cannot."""
-    remains: dict[str, Remains] = {}
+    remains: dict[str, ReadOnlyLog] = {}
     for path in dict.fromkeys(directories):
         device = stack.enter_context(closed_directory(path))
         click.echo(f"reading {path}, all of it", err=True)  # A long log takes minutes.
@@ -112,13 +112,13 @@ def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, Remain
     return remains
 
 
-async def _ask_members(target: GroupTarget, remains: dict[str, Remains]) -> Sequence[Asked]:
+async def _ask_members(target: GroupTarget, remains: dict[str, ReadOnlyLog]) -> Sequence[Asked]:
     """Ask all who were members by any of the directories, and whoever else is named."""
     known = [one.address for log in remains.values() for one in log.superblock.members]
     return await ask_group([*target.seeds, *dict.fromkeys(known)], target.tls)
 
 
-def _carry_out(to: Path, outlook: Outlook, remains: dict[str, Remains]) -> Copied:
+def _carry_out(to: Path, outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:
     best = remains[outlook.best]
     others = {path: log for path, log in remains.items() if path != outlook.best}
     origin = Origin("recovered", time.time_ns() // 1000, outlook.group_id)
@@ -138,12 +138,12 @@ def _carry_out(to: Path, outlook: Outlook, remains: dict[str, Remains]) -> Copie
 # ---------------------------------------------------------------- what is shown
 
 
-def _name_of(log: Remains) -> str:
+def _name_of(log: ReadOnlyLog) -> str:
     own = log.superblock.own
     return "(replaced)" if own is None or is_replaced(log.superblock) else own.name
 
 
-def _show(outlook: Outlook, remains: dict[str, Remains], output: str) -> None:
+def _show(outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -> None:
     rows = [
         (
             "*" if path == outlook.best else "",
@@ -175,7 +175,7 @@ def _show(outlook: Outlook, remains: dict[str, Remains], output: str) -> None:
         click.echo(line)
 
 
-def _lines_of(outlook: Outlook) -> list[str]:
+def _lines_of(outlook: RecoveryPlan) -> list[str]:
     """Say what is kept and what may be lost."""
     commit_us, last_us = outlook.commit_us, outlook.last_us
     lines = [
@@ -210,7 +210,7 @@ def _moment(at_us: int | None) -> str:
 
 
 def _document(
-    outlook: Outlook, remains: dict[str, Remains], copied: Copied | None
+    outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], copied: CloneResult | None
 ) -> dict[str, Any]:
     logs = [
         {

@@ -11,7 +11,7 @@ import click
 
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.poll import NoAnswer, ask, ask_group
-from fusee.admin.status.replies import Heard
+from fusee.admin.status.replies import Reply
 from fusee.admin.status.run_counts import with_run_counts
 from fusee.admin.status.view_history import changes_of
 from fusee.cli.cluster.status_output import (
@@ -32,7 +32,7 @@ from fusee.cli.group_target import (
 )
 from fusee.cli.options import Seconds, output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
-from fusee.wire.admin_messages import AskHistory, History, ViewBegun
+from fusee.wire.admin_messages import GetViewHistory, ViewBegun, ViewHistoryReply
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -71,7 +71,7 @@ def status(
     oldest batch waits that a backup's disk does not hold yet, by the primary's word; RTT is how
     long a replica took to answer this command.
     """
-    earlier: dict[bytes, Heard] = {}
+    earlier: dict[bytes, Reply] = {}
     known = target
     while True:
         asked = asyncio.run(ask_group(known.seeds, known.tls))
@@ -90,7 +90,7 @@ def status(
             return
         if view is not None and view.is_initialised:
             known = target.of(view)
-        earlier |= {one.standing.incarnation: one for one in asked if isinstance(one, Heard)}
+        earlier |= {one.standing.incarnation: one for one in asked if isinstance(one, Reply)}
         time.sleep(every_s)
 
 
@@ -188,11 +188,11 @@ def history(target: GroupTarget, output: str) -> None:
 async def _histories(target: GroupTarget, view: GroupView) -> dict[int, tuple[ViewBegun, ...]]:
     async def one(replica: ReplicaView) -> tuple[int, tuple[ViewBegun, ...]]:
         try:
-            answer = await ask(replica.address, AskHistory(), target.tls)
+            answer = await ask(replica.address, GetViewHistory(), target.tls)
         except NoAnswer as error:
             click.echo(f"note: {replica.name} is missing here: {error}", err=True)
             return replica.slot, ()
-        return replica.slot, answer.views if isinstance(answer, History) else ()
+        return replica.slot, answer.views if isinstance(answer, ViewHistoryReply) else ()
 
     return dict(await asyncio.gather(*(one(replica) for replica in view.replicas)))
 

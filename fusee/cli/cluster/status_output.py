@@ -16,20 +16,20 @@ from fusee.admin.status.group_view import (
     SET_BACK,
     GroupView,
     LastKnown,
-    Part,
     ReasonCode,
+    ReplicaRole,
     State,
 )
-from fusee.admin.status.replies import Unheard
+from fusee.admin.status.replies import NoReply
 from fusee.cli.cluster.advice import on_finishing, on_founding, on_newcomers
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
-from fusee.wire.admin_messages import Status
+from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.admin.status.group_view import Leader, Newcomer, ReplicaView, RunCounts
+    from fusee.admin.status.group_view import Learner, PrimaryInfo, ReplicaView, RunCounts
     from fusee.admin.status.replies import Asked
 
 JSON_FORMAT = 1
@@ -131,14 +131,14 @@ def _silence_text(view: GroupView) -> str:
     return f"{duration(silence_ms * 1000)} for a silent primary{why}"
 
 
-def _leader_text(primary: Leader, now_us: int) -> str:
+def _leader_text(primary: PrimaryInfo, now_us: int) -> str:
     text = f"{primary.replica}, view {primary.view}"
     if not primary.since_us:
         return text
     return f"{text}, for {_age(max(0, now_us - primary.since_us) // 1000)}"
 
 
-def _past_text(last: Leader | None) -> str:
+def _past_text(last: PrimaryInfo | None) -> str:
     if last is None:
         return ""
     until = "" if last.silent_ms is None else f", until {_age(last.silent_ms)} ago"
@@ -163,7 +163,7 @@ def print_replicas(
 def _wide(replica: ReplicaView) -> tuple[str, ...]:
     numbers = (replica.lag_ops, replica.lag_bytes, replica.silence_ms, replica.quorum_ms)
     cells = tuple("?" if number is None else f"{number:,}" for number in numbers)
-    return ("-", "-", *cells[2:]) if replica.role is Part.PRIMARY else cells
+    return ("-", "-", *cells[2:]) if replica.role is ReplicaRole.PRIMARY else cells
 
 
 def _row(replica: ReplicaView) -> tuple[str, ...]:
@@ -175,7 +175,7 @@ def _row(replica: ReplicaView) -> tuple[str, ...]:
             f"{known.version}?" if known.version else "?",
             "?" if known.age_ms is None else _age(known.age_ms),
         )  # fmt: skip
-    mark = "*" if replica.role is Part.PRIMARY else " " if replica.does_its_part else "!"
+    mark = "*" if replica.role is ReplicaRole.PRIMARY else " " if replica.does_its_part else "!"
     status = " ".join((replica.status or "", *replica.flags))
     return (
         mark, replica.name, replica.address, str(replica.role), status, _now(replica.view),
@@ -193,7 +193,7 @@ def _past(number: int | None) -> str:
 
 
 def _lag(replica: ReplicaView) -> str:
-    if replica.role is Part.PRIMARY:
+    if replica.role is ReplicaRole.PRIMARY:
         return "-"
     if replica.lag_ops is None:
         return "?"
@@ -219,7 +219,11 @@ def advice_on(view: GroupView) -> list[str]:
             lines.append(f"{replica.name}: {visible(replica.text)}")
         if replica.trouble == "connection_refused":
             lines.append("    its process is gone or its port is closed: look at its log there")
-        if view.epoch and replica.status == Status.BLANK and RESERVED not in replica.flags:
+        if (
+            view.epoch
+            and replica.status == ReplicaCondition.BLANK
+            and RESERVED not in replica.flags
+        ):
             when = "" if view.primary is not None else ", once the group has a primary"
             lines += [
                 f"{replica.name} is on an empty directory: start it on its own one, if that is"
@@ -292,12 +296,12 @@ def document_of(view: GroupView) -> dict[str, Any]:
 
 def silence_document(asked: Sequence[Asked]) -> dict[str, Any]:
     """Return the document of a group of which nobody answers."""
-    silent = [one for one in asked if isinstance(one, Unheard)]
+    silent = [one for one in asked if isinstance(one, NoReply)]
     reasons = [{"code": one.trouble, "address": one.address, "text": one.text} for one in silent]
     return {"format": JSON_FORMAT, "state": State.UNAVAILABLE, "reasons": reasons}
 
 
-def _leader_document(leader: Leader | None) -> dict[str, Any] | None:
+def _leader_document(leader: PrimaryInfo | None) -> dict[str, Any] | None:
     if leader is None:
         return None
     found = {"replica": leader.slot, "name": leader.replica, "view": leader.view}
@@ -326,7 +330,7 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
     return found | _present(replica, (*numbers, "version", *more, "backoff_ms", "readable_level"))
 
 
-def _newcomer_document(one: Newcomer) -> dict[str, Any]:
+def _newcomer_document(one: Learner) -> dict[str, Any]:
     found = {"index": one.slot, "name": one.name, "address": one.address, "status": one.status}
     return found | {"awaited": one.is_awaited} | _present(one, ("lag_ops",))
 

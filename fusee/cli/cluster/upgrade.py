@@ -14,13 +14,17 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, founded, group_options
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
-from fusee.wire.admin_messages import No, NoReason, RaiseLevel
+from fusee.wire.admin_messages import RaiseLevel, RequestRefusal, RequestRefusalReason
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView
 
 AGAIN_S = 0.05
-_RETRIED = (NoReason.NOT_LEADING, NoReason.OTHER_EPOCH, NoReason.NOT_NEAR)
+_RETRIED = (
+    RequestRefusalReason.NOT_LEADING,
+    RequestRefusalReason.OTHER_EPOCH,
+    RequestRefusalReason.NOT_NEAR,
+)
 """Refusals after which the next look at the group shows whether the level was committed."""
 
 
@@ -76,7 +80,7 @@ async def _finalize(target: GroupTarget, view: GroupView, timeout_s: float) -> G
 
 async def _ask_primary(
     target: GroupTarget, view: GroupView, level: int, left_s: float
-) -> No | None:
+) -> RequestRefusal | None:
     """Ask the primary to commit a level. Return its refusal if it certainly did nothing."""
     assert view.primary is not None
     left_s = max(left_s, 0.0)
@@ -86,7 +90,7 @@ async def _ask_primary(
         answer = await ask(address, question, target.tls, left_s + MEMBER_S)
     except NoAnswer:
         return None  # The next primary knows whether the level was committed.
-    return answer if isinstance(answer, No) and answer.reason not in _RETRIED else None
+    return answer if isinstance(answer, RequestRefusal) and answer.reason not in _RETRIED else None
 
 
 def _refusal(view: GroupView, why: str) -> CommandFailed:

@@ -24,8 +24,8 @@ from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import Run
-    from fusee.runtime.lifecycle import Life
+    from fusee.engine.run_state import RunState
+    from fusee.runtime.lifecycle import Runtime
 
 SLOW_FLUSH_US = 1_000
 REPLAY_S_MAX = 2.0
@@ -99,7 +99,7 @@ def dev(
         ctx.exit(ExitCode.INTERRUPTED)
 
 
-async def _replayed(life: Life, asked: asyncio.Event) -> None:
+async def _replayed(life: Runtime, asked: asyncio.Event) -> None:
     """Wait until the runs that were open have been replayed, within reason."""
     until = time.monotonic() + REPLAY_S_MAX
     core = life.core
@@ -109,13 +109,13 @@ async def _replayed(life: Life, asked: asyncio.Event) -> None:
         await asyncio.sleep(_LOOK_AGAIN_S)
 
 
-def _is_replaying(run: Run) -> bool:
+def _is_replaying(run: RunState) -> bool:
     if run.held is not None or run.is_parked:
         return False
     return run.program is None or run.program.machine.history is not None
 
 
-def _opened(life: Life, directory: Path, workflows: list[Workflow[Any, Any]]) -> Opened:
+def _opened(life: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]) -> Opened:
     runs = life.core.table.open_runs()
     device = life.assembly.device
     method = getattr(device, "method", None)

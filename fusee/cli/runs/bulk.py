@@ -20,7 +20,7 @@ from fusee.base.durations import seconds
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.options import SECONDS_MAX
 from fusee.cli.output import print_note, visible
-from fusee.cli.runs.list import Listing, is_there, parsed
+from fusee.cli.runs.list import RunListPrinter, is_there, parsed
 from fusee.search.expressions import as_of, text_of
 
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ def _chosen(
     search = as_of(parsed(query), time.time_ns() // 1000)
     runs: list[RunKey] = []
     keys: dict[str, int] = {}  # The last run that has one may go: that is no mistake in the query.
-    for row in Listing(target, text_of(search)).rows(None):
+    for row in RunListPrinter(target, text_of(search)).rows(None):
         runs.append((row.id, row.ordinal))
         named = (name for name in row.attributes if name.lower() in query.lower())
         keys |= {name: int(row.attributes[name].kind) for name in named}

@@ -30,8 +30,8 @@ from fusee.cli.output import (
 from fusee.cli.output import timestamp as shown_time
 from fusee.cli.runs.offline_target import Files
 from fusee.cli.runs.target import Target, target_options
-from fusee.engine.describe import RunRow, RunStatus
-from fusee.engine.list_types import Wanted
+from fusee.engine.describe import RunListRow, RunStatus
+from fusee.engine.list_types import ListRequest
 from fusee.search.expressions import (
     Compare,
     Condition,
@@ -58,11 +58,11 @@ query_option = click.option(
 )
 
 
-class Listing:
+class RunListPrinter:
     """Reads a list page by page, from the owner or from the files."""
 
     def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
-        """`keys` are those of `Wanted`."""
+        """`keys` are those of `ListRequest`."""
         self._keys = keys or {}
         self._target = target
         self._query = query
@@ -75,12 +75,12 @@ class Listing:
         """What an operator must see of files that were read."""
         return self._files.reports
 
-    def rows(self, limit: int | None, cursor: str | None = None) -> Iterator[RunRow]:
+    def rows(self, limit: int | None, cursor: str | None = None) -> Iterator[RunListRow]:
         """Yield runs, at most `limit`; `cursor` is then where the list goes on."""
         self.cursor = cursor
         while limit is None or limit > 0:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
-            wanted = Wanted(self._query, size, self.cursor, self._keys)
+            wanted = ListRequest(self._query, size, self.cursor, self._keys)
             otherwise = functools.partial(self._files.find, wanted)
             found = self._target.ask(AskRuns(wanted), Runs, otherwise)
             self.is_live = isinstance(found, Runs)
@@ -105,14 +105,14 @@ def is_there(
     tests = [Compare(Field("id"), "=", workflow_id)]
     if ordinal is not None:
         tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
-    return any(Listing(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
+    return any(RunListPrinter(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
 
 
 def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
     """Return the first run of an ID behind this one that is kept, None if there is none."""
     tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
     query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
-    return next((row.ordinal for row in Listing(target, query).rows(1)), None)
+    return next((row.ordinal for row in RunListPrinter(target, query).rows(1)), None)
 
 
 @click.command("list")
@@ -137,7 +137,7 @@ def list_(
     output: str,
 ) -> None:
     """List runs, newest start first. `--status held` are running ones that cannot move."""
-    listing = Listing(target, combined(query, status, workflow))
+    listing = RunListPrinter(target, combined(query, status, workflow))
     rows = list(listing.rows(limit, cursor))
     if output == JSON:
         source = "owner" if listing.is_live else "files"
@@ -209,11 +209,11 @@ def combined(query: str, status: str | None, workflow: str | None) -> str:
 # ---------------------------------------------------------------- output
 
 
-def _attributes(row: RunRow) -> dict[str, Any]:
+def _attributes(row: RunListRow) -> dict[str, Any]:
     return {name: attribute.shown for name, attribute in row.attributes.items()}
 
 
-def _cells(row: RunRow, output: str, is_live: bool) -> tuple[str, ...]:
+def _cells(row: RunListRow, output: str, is_live: bool) -> tuple[str, ...]:
     at = shown_time if output == TABLE else _iso
     unknown = "?" if not is_live and row.closed_at is None else "-"
     return (

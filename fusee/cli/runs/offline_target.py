@@ -26,16 +26,16 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
 from fusee.engine.commands.messages import not_found
 from fusee.engine.describe import RunInfo, describe, journal
-from fusee.engine.list_types import Found, RunCount, Wanted
+from fusee.engine.list_types import ListRequest, RunCount, RunPage
 from fusee.engine.tree import grow
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.runtime.backends.standalone import assemble_directory
 from fusee.sdk.registry import Registry
-from fusee.store.search.executor import Finder
+from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import Finished, Run
+    from fusee.engine.run_state import Finished, RunState
     from fusee.engine.run_table import RunTable
 
 A = TypeVar("A")
@@ -59,18 +59,20 @@ class Files:
         self.reports: tuple[str, ...] = ()
         """What an operator must see of the files."""
 
-    def find(self, wanted: Wanted) -> Found:
+    def find(self, wanted: ListRequest) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
         return self._ask(lambda finder: finder.find(wanted, {}, time.time_ns() // 1000))
 
     def count(self, query: str) -> RunCount:
         """Count runs. Raises `BadQuery`."""
-        return self._ask(lambda finder: finder.count(Wanted(query), {}, time.time_ns() // 1000))
+        return self._ask(
+            lambda finder: finder.count(ListRequest(query), {}, time.time_ns() // 1000)
+        )
 
-    def _ask(self, ask: Callable[[Finder], A]) -> A:
+    def _ask(self, ask: Callable[[SearchExecutor], A]) -> A:
         def find(found: OfflineRuns) -> A:
             self.reports = found.reports
-            return ask(Finder(found.store.connection))
+            return ask(SearchExecutor(found.store.connection))
 
         return self._directory.ask(find)
 
@@ -96,7 +98,7 @@ def _look(
     directory: Path,
     workflow_id: str,
     ordinal: int | None,
-    look: Callable[[RunTable, Run | Finished], A],
+    look: Callable[[RunTable, RunState | Finished], A],
 ) -> FromFiles[A]:
     def ask(found: OfflineRuns) -> FromFiles[A]:
         table = found.table
@@ -108,7 +110,7 @@ def _look(
     return OfflineDirectory(directory).ask(ask)
 
 
-def _grown(table: RunTable, root: Run | Finished) -> Grown:
+def _grown(table: RunTable, root: RunState | Finished) -> Grown:
     growing = grow(describe(root))
     try:
         wanted = next(growing)

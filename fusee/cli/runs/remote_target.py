@@ -7,10 +7,17 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.messages import RefusalKind, Refused, decode_answer, encode_message
 from fusee.admin.status.poll import NoAnswer, ask
-from fusee.admin.status.replies import Heard, Trouble, Unheard
+from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
 from fusee.cli.group_target import failure_of_call, nobody_answers
-from fusee.wire.admin_messages import AskStanding, No, NoReason, RunsAnswer, RunsRequest, Standing
+from fusee.wire.admin_messages import (
+    GetStatus,
+    RequestRefusal,
+    RequestRefusalReason,
+    RunsAnswer,
+    RunsRequest,
+    StatusReply,
+)
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
@@ -34,22 +41,22 @@ async def _ask_in_turn(
     group: GroupTarget, request: Request, timeout_s: float, changes: bool
 ) -> Answer:
     addresses = list(group.seeds)
-    unreachable: list[Heard | Unheard] = []
+    unreachable: list[Reply | NoReply] = []
     declined: list[str] = []
     for address in addresses:  # The replicas that answer add the other members.
         is_sent = False
         try:
-            standing = await ask(address, AskStanding(), group.tls, min(PROBE_S, timeout_s))
-            if isinstance(standing, Standing):
+            standing = await ask(address, GetStatus(), group.tls, min(PROBE_S, timeout_s))
+            if isinstance(standing, StatusReply):
                 addresses += [m.address for m in standing.members if m.address not in addresses]
             is_sent = True
             reply = await ask(address, RunsRequest(encode_message(request)), group.tls, timeout_s)
         except NoAnswer as error:
             if is_sent and error.was_sent and changes:
                 raise failure_of_call(error) from None
-            if is_sent and error.trouble is Trouble.NO_ANSWER:  # The whole timeout has passed.
+            if is_sent and error.trouble is PollFailure.NO_ANSWER:  # The whole timeout has passed.
                 raise CommandFailed(ExitCode.UNAVAILABLE, str(error)) from None
-            unreachable.append(Unheard(address, error.trouble, str(error), 0))
+            unreachable.append(NoReply(address, error.trouble, str(error), 0))
             continue
         answer = _decoded(reply, changes) if isinstance(reply, RunsAnswer) else _refusal(reply)
         if not isinstance(answer, Refused):
@@ -74,8 +81,8 @@ def _decoded(reply: RunsAnswer, changes: bool) -> Answer:
 
 def _refusal(reply: object) -> Refused:
     """Return why a replica has not passed the request to its engine."""
-    if isinstance(reply, No) and reply.reason == NoReason.FAILED:
+    if isinstance(reply, RequestRefusal) and reply.reason == RequestRefusalReason.FAILED:
         return Refused(RefusalKind.STOPPED, reply.text)
-    if isinstance(reply, No) and reply.reason != NoReason.NOT_UNDERSTOOD:
+    if isinstance(reply, RequestRefusal) and reply.reason != RequestRefusalReason.NOT_UNDERSTOOD:
         return Refused(RefusalKind.CLOSING, reply.text)
     return Refused(RefusalKind.CLOSING, "its release takes no `runs --seed`; use --dir on its host")

@@ -17,7 +17,7 @@ from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visib
 from fusee.cli.runs.target import target_options
 from fusee.cli.values import payload_of
 from fusee.engine.commands.start import OnConflict, Reuse
-from fusee.wire.calls import Began
+from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
     from fusee.cli.runs.target import Target
@@ -92,7 +92,7 @@ def start(
     except CommandFailed as failure:
         raise CommandFailed(ExitCode(failure.exit_code), _with_flags(failure.message)) from failure
     began = answered.answer
-    assert isinstance(began, Began), began
+    assert isinstance(began, StartReply), began
     if output == JSON:
         print_json(
             {

@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 import msgspec
 
 from fusee.admin.messages import Answer, RefusalKind, Refused, Request
-from fusee.admin.socket.client import NoOwner, Owner, OwnerLost
+from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.group_target import GroupTarget, optional_group_options
@@ -104,7 +104,7 @@ class Target(msgspec.Struct, frozen=True):
             ) from error
 
     def _ask_owner(self, request: Request) -> Answer:
-        with Owner.connect(self.directory, self.timeout_s) as owner:
+        with OwnerClient.connect(self.directory, self.timeout_s) as owner:
             return owner.ask(request)
 
 

@@ -15,9 +15,9 @@ import msgspec
 from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning
 from fusee.base.ids import ShardId
-from fusee.engine.commands.messages import Refused, not_found, ticket_of
+from fusee.engine.commands.messages import SignalRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import Status
 
@@ -37,13 +37,13 @@ class Deleted(msgspec.Struct, frozen=True):
 def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, Ticket]:
     """Have a run deleted, the newest of its ID when no ordinal is given.
 
-    It is once the ticket is committed. Raises `Refused`; nothing is appended then.
+    It is once the ticket is committed. Raises `SignalRefusal`; nothing is appended then.
     """
     run = core.table.find(workflow_id, ordinal)
     if run is None:
         error = not_found(core.table, workflow_id, ordinal)
         if not error.gone:
-            raise Refused(error, core.log.appended)
+            raise SignalRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
     _check_ended(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
@@ -53,22 +53,22 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
     return Deleted(run.ordinal), ticket
 
 
-def _is_committed(deleted: tuple[Core, Run | Finished]) -> None:
+def _is_committed(deleted: tuple[Core, RunState | Finished]) -> None:
     core, run = deleted
     core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
 
 
-def _check_ended(core: Core, run: Run | Finished) -> None:
+def _check_ended(core: Core, run: RunState | Finished) -> None:
     """Refuse to delete a run that is open, or that has left something which nobody else has."""
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:
         text = f"run {key} is open; delete it when it has ended"
-        raise Refused(StillRunning(text), ticket_of(core, run))
+        raise SignalRefusal(StillRunning(text), ticket_of(core, run))
     if run.closed_status is not Status.CONTINUED:
         return
     heir = core.table.find(run.workflow_id, run.ordinal + 1)
-    if isinstance(heir, Run) and missing_signals(core.table, heir, signals_in(heir)[0]):
+    if isinstance(heir, RunState) and missing_signals(core.table, heir, signals_in(heir)[0]):
         text = (
             f"run {key} has signals that the next one, which continues it, has not taken over yet"
         )
-        raise Refused(StillRunning(f"{text}; delete it later"), heir.last_ticket)
+        raise SignalRefusal(StillRunning(f"{text}; delete it later"), heir.last_ticket)

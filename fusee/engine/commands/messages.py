@@ -14,7 +14,7 @@ from fusee.base.errors import Backlogged, FuseeError, RunHeld, RunNotFound, Work
 from fusee.base.ids import ShardId
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in, was_read_before
-from fusee.engine.run_state import Finished, Run, Signals
+from fusee.engine.run_state import Finished, RunState, Signals
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.group import decode_journal, encode_records
 from fusee.record.kinds import SignalReceived, Status
@@ -31,7 +31,7 @@ RUNS_SINCE_MAX = 100
 """So many runs are asked for a signal that comes again: its sender may have known of none."""
 
 
-class Refused(Exception):
+class SignalRefusal(Exception):
     """A call was refused: `error` for the caller, once everything up to `ticket` is committed."""
 
     def __init__(self, error: FuseeError, ticket: Ticket) -> None:
@@ -56,20 +56,20 @@ def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotF
     return RunNotFound(f"there is no run {ordinal} of the ID {workflow_id!r}")
 
 
-def find_open(core: Core, workflow_id: str, ordinal: int | None) -> Run:
-    """Return the open run of an ID. Raises `Refused` when there is none."""
+def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
+    """Return the open run of an ID. Raises `SignalRefusal` when there is none."""
     run = core.table.follow(workflow_id, ordinal)
     if run is None:
-        raise Refused(not_found(core.table, workflow_id, ordinal), core.log.appended)
+        raise SignalRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
     if isinstance(run, Finished) or not run.is_open:
-        raise Refused(
+        raise SignalRefusal(
             WorkflowFinished(f"run {workflow_id}/{run.ordinal} has finished; it takes no messages"),
             ticket_of(core, run),
         )
     return run
 
 
-def ticket_of(core: Core, run: Run | Finished) -> Ticket:
+def ticket_of(core: Core, run: RunState | Finished) -> Ticket:
     """Return what an answer that tells of the run depends on."""
     return core.gate.committed if isinstance(run, Finished) else run.last_ticket
 
@@ -82,7 +82,7 @@ def committed_ordinal(core: Core, workflow_id: str) -> int:
     return core.table.index.last_ordinal(workflow_id)
 
 
-def signals_of(core: Core, run: Run) -> Signals:
+def signals_of(core: Core, run: RunState) -> Signals:
     """Return the signals of a run, reading them from its journal when it is not loaded."""
     if run.signals is None:
         signals = Signals()
@@ -95,7 +95,7 @@ def signals_of(core: Core, run: Run) -> Signals:
     return run.signals
 
 
-class Signalled:
+class SignalAccepted:
     """How a signal was taken: its ticket, and whether its ID was known with another payload."""
 
     __slots__ = ("input_differs", "ticket")
@@ -113,8 +113,8 @@ def signal(
     signal_id: str,
     payload: bytes,
     since: int = 0,
-) -> Signalled:
-    """Record a signal. Raises `Refused`; nothing is appended then.
+) -> SignalAccepted:
+    """Record a signal. Raises `SignalRefusal`; nothing is appended then.
 
     A signal that comes again is acknowledged again, also by a run that has finished meanwhile:
     its sender lost our first answer, and a refusal would say that the signal was lost. `since` is
@@ -124,15 +124,15 @@ def signal(
         for earlier in _runs_since(core.table, workflow_id, since):
             past = _was_received(earlier, signal_id, payload)
             if past is not None:
-                return Signalled(ticket_of(core, earlier), input_differs=not past)
+                return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
     try:
         run = find_open(core, workflow_id, ordinal)
-    except Refused:
+    except SignalRefusal:
         ended = core.table.follow(workflow_id, ordinal)
         past = None if ended is None else _was_received(ended, signal_id, payload)
         if ended is None or past is None:
             raise
-        return Signalled(ticket_of(core, ended), input_differs=not past)
+        return SignalAccepted(ticket_of(core, ended), input_differs=not past)
     signals = signals_of(core, run)
     known = signals.ids.get(signal_id)
     if known is None:
@@ -140,16 +140,16 @@ def signal(
     else:
         past = is_same_payload(known, payload, run.facts().format_level)
     if past is not None:
-        return Signalled(run.last_ticket, input_differs=not past)
+        return SignalAccepted(run.last_ticket, input_differs=not past)
     record = _next_signal(core, run, signals, name, signal_id, payload, sender="")
     signals.add(record)
     ticket = core.append(run, [record])
     core.wake()
     offer(core, run, name)
-    return Signalled(ticket)
+    return SignalAccepted(ticket)
 
 
-def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[Run | Finished]:
+def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | Finished]:
     """Yield the runs of an ID before the newest, from that one back to `since`."""
     last = table.last_ordinal(workflow_id)
     for ordinal in range(last - 1, max(since, last - RUNS_SINCE_MAX) - 1, -1):
@@ -158,7 +158,7 @@ def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[Run |
             yield run
 
 
-def _was_received(run: Run | Finished, signal_id: str, payload: bytes) -> bool | None:
+def _was_received(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
     """Say whether an ended run has received a signal: None is no, else whether it was equal."""
     for signal in signals_in(run)[0].values():
         if signal.signal_id == signal_id:
@@ -167,21 +167,27 @@ def _was_received(run: Run | Finished, signal_id: str, payload: bytes) -> bool |
 
 
 def _next_signal(
-    core: Core, run: Run, signals: Signals, name: str, signal_id: str, payload: bytes, sender: str
+    core: Core,
+    run: RunState,
+    signals: Signals,
+    name: str,
+    signal_id: str,
+    payload: bytes,
+    sender: str,
 ) -> SignalReceived:
     if signals.unread_count() >= UNREAD_SIGNALS_MAX:
         error = Backlogged(
             f"run {run.key} has {UNREAD_SIGNALS_MAX} unread signals; it must read some first"
         )
-        raise Refused(error, run.last_ticket)
+        raise SignalRefusal(error, run.last_ticket)
     if signals.unread_bytes + len(payload) > UNREAD_SIGNALS_BYTES_MAX:
         size = f"{UNREAD_SIGNALS_BYTES_MAX // MIB} MiB"
         text = f"run {run.key} has {size} of unread signals; it must read some first"
-        raise Refused(Backlogged(text), run.last_ticket)
+        raise SignalRefusal(Backlogged(text), run.last_ticket)
     return SignalReceived(signals.count + 1, name, signal_id, payload, core.log.now_us(), sender)
 
 
-def offer(core: Core, run: Run, name: str) -> None:
+def offer(core: Core, run: RunState, name: str) -> None:
     """A signal of this name is unread: hand it to a waiter, bringing the run back if need be."""
     program = run.program
     if run.held is not None:
@@ -197,7 +203,7 @@ def offer(core: Core, run: Run, name: str) -> None:
 
 
 def stage(
-    core: Core, sender: Run, position: int, target_id: str, name: str, payload: bytes
+    core: Core, sender: RunState, position: int, target_id: str, name: str, payload: bytes
 ) -> None:
     """A run signals another one: the record joins the sender's atomic group.
 
@@ -208,13 +214,13 @@ def stage(
         signals = signals_of(core, receiver)
         signal_id = f"{sender.key}/{position}"
         record = _next_signal(core, receiver, signals, name, signal_id, payload, sender.key)
-    except Refused as refused:
+    except SignalRefusal as refused:
         raise refused.error from None
     signals.add(record)
     sender.outbox.append((position, receiver, record))
 
 
-def take_back(sender: Run) -> None:
+def take_back(sender: RunState) -> None:
     """Undo what a turn that is not recorded has staged for other runs."""
     while sender.outbox:
         _, receiver, record = sender.outbox.pop()
@@ -239,7 +245,7 @@ def query(
         error = not_found(core.table, workflow_id, ordinal)
         core.gate.when(core.log.appended, reply, error)
         return
-    if isinstance(found, Run) and found.is_open:
+    if isinstance(found, RunState) and found.is_open:
         run = found
     else:
         run = view_of(core, found)
@@ -253,9 +259,9 @@ def query(
         core.queue(run)
 
 
-def view_of(core: Core, closed: Run | Finished) -> Run:
+def view_of(core: Core, closed: RunState | Finished) -> RunState:
     """Return a copy of a closed run that can be replayed to be asked something."""
-    view = Run(closed.workflow_id, closed.ordinal, ShardId(0), None)
+    view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None)
     view.closed_status = closed.closed_status
     if isinstance(closed, Finished):
         view.groups = [encode_records(turn) for turn in decode_journal(closed.journal)]
@@ -267,7 +273,7 @@ def view_of(core: Core, closed: Run | Finished) -> Run:
     return view
 
 
-def answer_queries(core: Core, run: Run) -> None:
+def answer_queries(core: Core, run: RunState) -> None:
     """Answer what waits, from the state the code is in now."""
     program = run.program
     assert program is not None, "only loaded code answers"

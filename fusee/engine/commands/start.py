@@ -20,7 +20,7 @@ import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
-from fusee.engine.commands.messages import Refused, ticket_of
+from fusee.engine.commands.messages import SignalRefusal, ticket_of
 from fusee.engine.run_state import Finished, records_of
 from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text
@@ -31,7 +31,7 @@ from fusee.record.kinds import SCHEDULED_READ_ONLY, Closed, OpKind, Scheduled, S
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
 
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
 Reuse = Literal["allow_failed_only", "allow", "reject"]
@@ -49,7 +49,7 @@ class StartPolicy(msgspec.Struct, frozen=True):
 class Admitted(msgspec.Struct):
     """Which run a start led to, and the ticket its ack depends on."""
 
-    run: Run | Finished
+    run: RunState | Finished
     ticket: Ticket
     started_by_me: bool
     input_differs: bool = False
@@ -58,7 +58,7 @@ class Admitted(msgspec.Struct):
 
 
 def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
-    """Begin a run, or find the one that the policy leads to. Raises `Refused`."""
+    """Begin a run, or find the one that the policy leads to. Raises `SignalRefusal`."""
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started)
     known = core.table.of_request(workflow_id, started.request_id)
@@ -84,7 +84,7 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
             admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
         return admitted
     how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
-    raise Refused(
+    raise SignalRefusal(
         AlreadyFinished(
             f"{how} and reuse={policy.reuse!r} forbids another; choose another ID, or start "
             "with engine.options(reuse='allow')",
@@ -98,7 +98,7 @@ def _input_differs(recorded: Started, repeated: Started) -> bool:
     return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
 
 
-def _repeat_warning(before: Run | Finished, status: Status, ordinal: int) -> str:
+def _repeat_warning(before: RunState | Finished, status: Status, ordinal: int) -> str:
     """Return a warning if a run that did not complete may have had effects, else ""."""
     try:
         turns = records_of(before)
@@ -132,12 +132,14 @@ def _has_effects(record: Scheduled) -> bool:
     return record.op == OpKind.MESSAGE
 
 
-def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Admitted:
+def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> Admitted:
     """The ID has an open run."""
     facts = run.facts()
     if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
         what = f"run {run.key} of this ID is open and runs {facts.workflow!r}"
-        raise Refused(AlreadyRunning(f"{what}, not {started.workflow!r}", run), run.last_ticket)
+        raise SignalRefusal(
+            AlreadyRunning(f"{what}, not {started.workflow!r}", run), run.last_ticket
+        )
     match policy.on_conflict:
         case "use_existing":
             return Admitted(run, run.last_ticket, False, _input_differs(facts, started))
@@ -151,7 +153,7 @@ def _conflict(core: Core, run: Run, started: Started, policy: StartPolicy) -> Ad
                 "engine.options(on_conflict='use_existing')",
                 run,
             )
-            raise Refused(error, run.last_ticket)
+            raise SignalRefusal(error, run.last_ticket)
 
 
 def _begin(core: Core, workflow_id: str, started: Started) -> Admitted:
@@ -163,7 +165,7 @@ def _begin(core: Core, workflow_id: str, started: Started) -> Admitted:
     return Admitted(run, ticket, True)
 
 
-def _replace(core: Core, run: Run, started: Started) -> Admitted:
+def _replace(core: Core, run: RunState, started: Started) -> Admitted:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
     end = Closed(Status.TERMINATED, core.log.now_us(), reason="replaced by a newer start")
     core.table.close(run, Status.TERMINATED)
@@ -174,9 +176,9 @@ def _replace(core: Core, run: Run, started: Started) -> Admitted:
     return Admitted(fresh, ticket, True)
 
 
-def _no_room(core: Core) -> Refused:
+def _no_room(core: Core) -> SignalRefusal:
     error = StorageFull(
         "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
         f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
     )
-    return Refused(error, core.gate.committed)
+    return SignalRefusal(error, core.gate.committed)

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Container, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Finished, Run
+    from fusee.engine.run_state import Finished, RunState
     from fusee.engine.run_table import RunTable
     from fusee.record.kinds import Started
 
@@ -42,7 +42,7 @@ _MARK_BYTES = 8
 _KNOWN_BYTES = 2 * _MARK_BYTES
 
 
-def go_on(core: Core, run: Run, started: Started, unseen: Collection[int]) -> None:
+def start_next_run(core: Core, run: RunState, started: Started, unseen: Collection[int]) -> None:
     """End a run and begin the one that continues it: one group, no gap and no overlap (CN-1)."""
     signals = run.signals
     assert signals is not None, "only a loaded run ends by itself"
@@ -62,7 +62,7 @@ def go_on(core: Core, run: Run, started: Started, unseen: Collection[int]) -> No
     core.queue(fresh)
 
 
-def withheld_text(run: Run, name: str, site: str) -> str:
+def withheld_text(run: RunState, name: str, site: str) -> str:
     """Say why a wait gets no signal: code that never returns its continuation would not know."""
     return (
         f"{run.key} has called ctx.continue_as_new(...) at {site} and has not ended yet:"
@@ -70,7 +70,7 @@ def withheld_text(run: Run, name: str, site: str) -> str:
     )
 
 
-def inherit(core: Core, run: Run, received: Container[int]) -> bool:
+def inherit(core: Core, run: RunState, received: Container[int]) -> bool:
     """Record some of the signals that are still missing; return whether there were any."""
     missing = missing_signals(core.table, run, received)
     if missing:
@@ -79,7 +79,7 @@ def inherit(core: Core, run: Run, received: Container[int]) -> bool:
 
 
 def missing_signals(
-    table: RunTable, run: Run, received: Container[int]
+    table: RunTable, run: RunState, received: Container[int]
 ) -> Sequence[SignalReceived]:
     """Return what the run before left unread and this one has not recorded yet, oldest first."""
     continues = run.continues
@@ -94,14 +94,14 @@ def missing_signals(
     return [signal for signal in left if signal.number not in received]
 
 
-def unread_in(run: Run | Finished, unseen: Collection[int]) -> list[SignalReceived]:
+def unread_in(run: RunState | Finished, unseen: Collection[int]) -> list[SignalReceived]:
     """Return the signals that a run has left, `unseen` among them, oldest first, by its journal."""
     received, consumed = signals_in(run)
     consumed.difference_update(unseen)
     return [signal for number, signal in sorted(received.items()) if number not in consumed]
 
 
-def signals_in(run: Run | Finished) -> tuple[dict[int, SignalReceived], set[int]]:
+def signals_in(run: RunState | Finished) -> tuple[dict[int, SignalReceived], set[int]]:
     """Return the signals that a journal holds by number, and which of them were consumed."""
     received: dict[int, SignalReceived] = {}
     consumed: set[int] = set()
@@ -118,7 +118,7 @@ def _renumbered(signals: Sequence[SignalReceived]) -> list[SignalReceived]:
     return [replace(signal, number=number) for number, signal in enumerate(signals, start=1)]
 
 
-def _take_over(core: Core, run: Run, missing: Sequence[SignalReceived]) -> None:
+def _take_over(core: Core, run: RunState, missing: Sequence[SignalReceived]) -> None:
     """Record the next of the signals that the run before has left: as many as fit a batch."""
     records: list[AnyRecord] = []
     size_bytes = 0
@@ -133,7 +133,7 @@ def _take_over(core: Core, run: Run, missing: Sequence[SignalReceived]) -> None:
 # ---------------------------------------------------------------- signals that come again
 
 
-def _known_after(run: Run, unread: Container[int]) -> bytes:
+def _known_after(run: RunState, unread: Container[int]) -> bytes:
     """Return what the next run has to know of signals that were read: the newest ones (SG-3).
 
     Those between runs need none: they are in one group with what sent them, and never come again.
@@ -149,7 +149,7 @@ def _known_after(run: Run, unread: Container[int]) -> bytes:
     return b"".join((before, *read))[-SIGNALS_KNOWN_MAX * _KNOWN_BYTES :]
 
 
-def was_read_before(run: Run | Finished, signal_id: str, payload: bytes) -> bool | None:
+def was_read_before(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
     """Say whether a run before has read a signal: None is no, else whether it was the same."""
     continues = run.continues
     if continues is None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, cast
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine.program import Arrival
+from fusee.engine.program import OpResult
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome
 
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Wait
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
 STEP = OpKind.STEP
 """On Python 3.11 it takes 0.1 µs to look up a member of an enum."""
 
 
-def arm(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
+def arm(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
     """Set in motion an operation that the code has just called, or that replay left pending."""
     program = run.program
     if program is None or program.pending.get(op.position) is not op or op.cancel_requested:
@@ -51,7 +51,7 @@ def arm(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
             core.queue(run)
 
 
-def _arm_step(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
+def _arm_step(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
     if op.position in run.in_flight:
         return  # An attempt from before the run was unloaded still runs; its result serves.
     failed = run.attempts.get(op.position) if run.attempts else None
@@ -63,12 +63,12 @@ def _arm_step(core: Core, run: Run, op: PendingOp, ticket: Ticket) -> None:
         _pass_gate(core, ticket, run, op)
 
 
-def has_arrived(run: Run, position: int) -> bool:
+def has_arrived(run: RunState, position: int) -> bool:
     """Whether an outcome of the operation waits for its turn: then there will be no other."""
-    return any(type(item) is Arrival and item.position == position for item in run.inbox)
+    return any(type(item) is OpResult and item.position == position for item in run.inbox)
 
 
-def _pass_gate(core: Core, ticket: Ticket, run: Run, op: PendingOp) -> None:
+def _pass_gate(core: Core, ticket: Ticket, run: RunState, op: PendingOp) -> None:
     """Let a step start once its ticket commits; never within the turn that called it."""
     if ticket > core.gate.committed:
         core.gate.when(ticket, core.start, (run, op))
@@ -76,7 +76,7 @@ def _pass_gate(core: Core, ticket: Ticket, run: Run, op: PendingOp) -> None:
         core.starting.append((run, op))  # Replay left it pending; its record is long durable.
 
 
-def start(core: Core, key: tuple[Run, PendingOp]) -> None:
+def start(core: Core, key: tuple[RunState, PendingOp]) -> None:
     """Run a step function now: everything before it is committed, or it is read-only."""
     run, op = key
     program = run.program
@@ -95,7 +95,7 @@ def start(core: Core, key: tuple[Run, PendingOp]) -> None:
         core.steps.start(run, op, failed.attempt + 1, failed.first_started_us)
 
 
-def cancel(core: Core, run: Run, op: PendingOp) -> None:
+def cancel(core: Core, run: RunState, op: PendingOp) -> None:
     """The code no longer wants an operation. A step that runs is asked to stop."""
     core.disarm_timer(run, op.position)
     token = run.in_flight.get(op.position)
@@ -115,26 +115,26 @@ def cancel(core: Core, run: Run, op: PendingOp) -> None:
     core.queue(run)
 
 
-def forget_arrived(core: Core, run: Run, position: int) -> None:
+def forget_arrived(core: Core, run: RunState, position: int) -> None:
     """Drop what waits for its turn: the operation has another outcome, or is wanted no more.
 
     Else it would be recorded beside the one that counts if the run left memory (rule J-10).
     """
     for item in run.inbox:
-        if type(item) is Arrival and item.position == position:
+        if type(item) is OpResult and item.position == position:
             if item.weight:
                 lift(core, item)
             run.inbox.remove(item)
             return
 
 
-def _cancelled(run: Run, op: PendingOp) -> Arrival:
+def _cancelled(run: RunState, op: PendingOp) -> OpResult:
     error = StepCancelled(f"step '{op.name}' was cancelled before it ran to its end")
     payload = call_at_level(run.facts().format_level, encode_failure, error)
-    return Arrival(op.position, Outcome.FAILURE, payload)
+    return OpResult(op.position, Outcome.FAILURE, payload)
 
 
-def step_done(core: Core, run: Run, token: object, arrival: Arrival) -> None:
+def step_done(core: Core, run: RunState, token: object, arrival: OpResult) -> None:
     """An attempt brought the step's outcome. A late result of a lost attempt is dropped."""
     if run.in_flight.get(arrival.position) is not token:
         return
@@ -153,7 +153,7 @@ def step_done(core: Core, run: Run, token: object, arrival: Arrival) -> None:
             core.queue(run)
 
 
-def record_unseen(core: Core, run: Run, arrival: Arrival) -> None:
+def record_unseen(core: Core, run: RunState, arrival: OpResult) -> None:
     """Record an outcome that the code cannot see yet; the function never runs again for it."""
     now_us = core.log.now_us()
     record = Completed(
@@ -166,14 +166,14 @@ def record_unseen(core: Core, run: Run, arrival: Arrival) -> None:
         run.inbox.append(arrival)
 
 
-def keep_arrived(core: Core, run: Run) -> None:
+def keep_arrived(core: Core, run: RunState) -> None:
     """Record the outcomes that wait for a turn which will not come: the run is held, or parked.
 
     Without this a function would run again though the process did not fail.
     """
     now_us = core.log.now_us()
     arrived = [
-        item for item in run.inbox if type(item) is Arrival and item.outcome is not Outcome.SIGNAL
+        item for item in run.inbox if type(item) is OpResult and item.outcome is not Outcome.SIGNAL
     ]
     assert len({item.position for item in arrived}) == len(arrived), "one operation, one outcome"
     records: list[AnyRecord] = [
@@ -187,21 +187,21 @@ def keep_arrived(core: Core, run: Run) -> None:
         core.wake()
 
 
-def lift(core: Core, arrival: Arrival) -> None:
+def lift(core: Core, arrival: OpResult) -> None:
     """An outcome that was weighed waits no more."""
     weight, arrival.weight = arrival.weight, 0
     core.log.weigh(-weight)
 
 
-def clear_inbox(core: Core, run: Run) -> None:
+def clear_inbox(core: Core, run: RunState) -> None:
     """Forget what waits for a turn of the run."""
     for item in run.inbox:
-        if type(item) is Arrival and item.weight:
+        if type(item) is OpResult and item.weight:
             lift(core, item)
     run.inbox.clear()
 
 
-def step_failed(core: Core, run: Run, token: object, failed: AttemptFailed) -> None:
+def step_failed(core: Core, run: RunState, token: object, failed: AttemptFailed) -> None:
     """An attempt failed and another one is due: journal that, so no crash resets the count."""
     if run.in_flight.get(failed.position) is not token:
         return
@@ -224,7 +224,7 @@ def step_failed(core: Core, run: Run, token: object, failed: AttemptFailed) -> N
         core.arm_timer(run, failed.position, failed.due_us)
 
 
-def step_lost(run: Run, token: object, position: int) -> None:
+def step_lost(run: RunState, token: object, position: int) -> None:
     """An attempt was cut off by shutdown: nothing is recorded, it runs again after a restart."""
     if run.in_flight.get(position) is token:
         del run.in_flight[position]

@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import DecodeError
 from fusee.engine.core import WARNING
 from fusee.engine.ops import continue_as_new, step
-from fusee.engine.program import Arrival
+from fusee.engine.program import OpResult
 from fusee.record.kinds import Outcome
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import Program, Wait
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
 
 UNFIT_TOLD_MAX = 10
 """So many signals that do not fit are told of each time their run comes back into memory."""
 
 
-def signal_arrival(core: Core, run: Run, program: Program) -> Arrival | None:
+def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | None:
     """Pair the oldest unread signal that somebody waits for with the oldest wait that it fits."""
     signals = run.signals
     assert signals is not None
@@ -45,10 +45,12 @@ def signal_arrival(core: Core, run: Run, program: Program) -> Arrival | None:
     signals.waiting[name].remove(waiter)
     step.forget_arrived(core, run, waiter.position)
     record = signals.take(name)
-    return Arrival(waiter.position, Outcome.SIGNAL, record.payload, value, number=record.number)
+    return OpResult(waiter.position, Outcome.SIGNAL, record.payload, value, number=record.number)
 
 
-def _oldest_that_fits(core: Core, run: Run, program: Program, name: str) -> tuple[Wait, Any] | None:
+def _oldest_that_fits(
+    core: Core, run: RunState, program: Program, name: str
+) -> tuple[Wait, Any] | None:
     """Return who can read the oldest signal of a name, and what it reads; else set that aside.
 
     Whoever sent it must not stop the run (SG-7).

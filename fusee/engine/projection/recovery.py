@@ -20,7 +20,7 @@ from fusee.record.kinds import Closed, Status
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.residency.timer_index import Dues
+    from fusee.engine.residency.timer_index import TimerIndex
     from fusee.engine.run_index import RunIndex
     from fusee.log.batch import Batch
     from fusee.record.group import Group
@@ -32,7 +32,7 @@ class Recovery:
     __slots__ = ("dues", "op", "table")
 
     def __init__(
-        self, shard_count: int, dues: Dues | None = None, index: RunIndex | None = None
+        self, shard_count: int, dues: TimerIndex | None = None, index: RunIndex | None = None
     ) -> None:
         self.table = RunTable(shard_count, index)
         self.op = self.table.index.applied_op

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.record.group import CLOSES, DELETES, STARTS, decode_group
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def _take_back_group(table: RunTable, encoded: bytes) -> None:
     if group.marks & DELETES:
         return  # Memory forgets a run when that is committed (RS-15).
     run = table.find(group.workflow_id, group.ordinal)
-    assert isinstance(run, Run), "a run stays whole until its end is committed"
+    assert isinstance(run, RunState), "a run stays whole until its end is committed"
     records = run.groups.pop()
     assert records == bytes(group.records), f"run {run.key} ends with another group"
     if group.marks & CLOSES:

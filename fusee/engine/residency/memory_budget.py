@@ -16,7 +16,7 @@ from fusee.engine.residency.park import only_waits
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
 
 RUN_BYTES = 3_000
 TURN_BYTES = 50
@@ -36,7 +36,7 @@ WEIGHED_TURNS_MAX = 20_000
 """So many turns are weighed at a time: half a millisecond."""
 
 
-class Budget:
+class MemoryBudget:
     """Weighs the runs in memory when they may be over their budget, and lets some of them leave."""
 
     __slots__ = (
@@ -61,12 +61,12 @@ class Budget:
         """What the runs weigh that were looked at and stay."""
         self._leaving = 0
         """What those weigh that wait for the store to have them."""
-        self._left: list[Run] = []
+        self._left: list[RunState] = []
         """Runs that are still to be weighed."""
-        self._waiting: list[tuple[int, str, Run]] = []
+        self._waiting: list[tuple[int, str, RunState]] = []
         """Those that may leave, by since when they wait: a heap."""
 
-    def recalled(self, run: Run) -> None:
+    def recalled(self, run: RunState) -> None:
         """A run came back from the store."""
         self._recalled += weight_of(run)
 
@@ -141,7 +141,7 @@ class Budget:
         self._weigh_at += max(room, self._bytes_max // SPARE)
 
 
-def weight_of(run: Run) -> int:
+def weight_of(run: RunState) -> int:
     """Return what a run takes with its code, which one that is awake will soon have again."""
     groups, program = run.groups, run.program
     operations = 1 if program is None else len(program.pending)
@@ -151,7 +151,7 @@ def weight_of(run: Run) -> int:
     return RUN_BYTES + CODE_BYTES + OPERATION_BYTES * operations + journal_bytes
 
 
-def _may_leave(run: Run, now_us: int) -> bool:
+def _may_leave(run: RunState, now_us: int) -> bool:
     program = run.program
     return (
         program is not None
@@ -160,7 +160,7 @@ def _may_leave(run: Run, now_us: int) -> bool:
     )
 
 
-def _waits_since_us(run: Run) -> int:
+def _waits_since_us(run: RunState) -> int:
     """Return since when a run counts as waiting.
 
     Were it always since its last turn, and too many runs took turns one after the other, each would

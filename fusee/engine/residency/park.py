@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.residency.takeover import is_coming
 from fusee.engine.run_index import Due
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 from fusee.record.group import PARKS
 from fusee.record.kinds import OpKind, Parked
@@ -34,7 +34,7 @@ REST_US_PER_TURN = 50_000
 _NOT_COMMITTED = 1 << 62
 
 
-class Parking:
+class RunParker:
     """Looks at the runs in memory, pass after pass, and ahead at those that are parked."""
 
     __slots__ = (
@@ -53,9 +53,9 @@ class Parking:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._left: deque[Run] = deque()
+        self._left: deque[RunState] = deque()
         """Runs that this pass has still to look at."""
-        self._leaving: deque[tuple[int, Run]] = deque()
+        self._leaving: deque[tuple[int, RunState]] = deque()
         """Parked runs, and the batch that the store must have applied before they may go."""
         self._read_to: Due | None = None
         """Stored runs that are due up to here are among the engine's timers."""
@@ -67,7 +67,7 @@ class Parking:
         """Whether to look ahead as soon as those that are due are on their way."""
         self.due: deque[TimerKey] = deque()
         """Parked runs whose time has come, in the order in which it has. Always the same deque."""
-        self._coming: deque[tuple[TimerKey, Run]] = deque()
+        self._coming: deque[tuple[TimerKey, RunState]] = deque()
         """Those of them that are being replayed, in the same order."""
         self.wants_pass = False
         """Whether another pass may find something to do, though nothing happens until then."""
@@ -141,7 +141,9 @@ class Parking:
             key = TimerKey(*due, PARKED_POSITION)
             run = core.table.remembered(due.workflow_id)
             # What memory knows of a run is newer.
-            if run is None or (isinstance(run, Run) and run.timers.get(PARKED_POSITION) == key):
+            if run is None or (
+                isinstance(run, RunState) and run.timers.get(PARKED_POSITION) == key
+            ):
                 core.timers.add(key)
         if len(found) == self.window_runs_max:
             self._read_to = found[-1]
@@ -161,7 +163,7 @@ class Parking:
         self._look_key = TimerKey(look_us, 0, "", 0, LOOK_POSITION)
         timers.add(self._look_key)
 
-    def _arm(self, run: Run) -> None:
+    def _arm(self, run: RunState) -> None:
         due_us = run.parked().due_us
         if due_us:
             self._core.arm_timer(run, PARKED_POSITION, due_us)
@@ -192,7 +194,7 @@ class Parking:
                     self.park(run)
         return bool(self._left)
 
-    def park(self, run: Run) -> None:
+    def park(self, run: RunState) -> None:
         """Take the code of a run out of memory, and say so in its journal."""
         core, program = self._core, run.program
         if program is not None and program.woken:
@@ -213,7 +215,7 @@ class Parking:
         self._arm(run)
         core.wake()
 
-    def _is_committed(self, parked: tuple[Run, int]) -> None:
+    def _is_committed(self, parked: tuple[RunState, int]) -> None:
         run, turns = parked
         if run.parked_turns == turns:  # Else it was parked again meanwhile.
             run.parked_op = self._core.log.committed_op
@@ -225,7 +227,7 @@ class Parking:
         while leaving and leaving[0][0] <= applied_op:
             self.release(leaving.popleft()[1])
 
-    def release(self, run: Run) -> bool:
+    def release(self, run: RunState) -> bool:
         """Let go of a parked run if the store has it and nobody is interested in it; say if so."""
         core = self._core
         if not run.is_parked or not run.is_open:
@@ -267,7 +269,7 @@ class Parking:
             self._look_at(stored[-1].due_us)
 
 
-def only_waits(run: Run, now_us: int) -> bool:
+def only_waits(run: RunState, now_us: int) -> bool:
     """Whether nothing but a time to come or a message from outside can make the code go on."""
     program = run.program
     assert program is not None

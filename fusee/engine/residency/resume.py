@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
 
 
-class Returning:
+class ActiveRunLoader:
     """Goes once through the runs that the store held as awake when this engine began."""
 
     __slots__ = ("_core", "_number", "_number_max", "is_over")
@@ -33,13 +33,13 @@ class Returning:
         for number, workflow_id, ordinal in page:
             self._number = number
             run = core.table.find(workflow_id, ordinal)
-            if isinstance(run, Run) and run.is_open and not run.is_parked:
+            if isinstance(run, RunState) and run.is_open and not run.is_parked:
                 _go_on(core, run)
         self.is_over = len(page) < runs_max or self._number >= self._number_max
         return not self.is_over
 
 
-def _go_on(core: Core, run: Run) -> None:
+def _go_on(core: Core, run: RunState) -> None:
     if core.waking is not None:
         core.waking.queue(run)
     elif run.program is None and run.held is None:

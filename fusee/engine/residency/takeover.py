@@ -18,32 +18,32 @@ from collections import deque
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.residency.timer_index import Dues
+    from fusee.engine.residency.timer_index import TimerIndex
 
 REPLAYS_MAX = 8
 _BEFORE_ALL = TimerKey(0, 0, "", 0, LOOK_POSITION)
 
 
-class Waking:
+class TakeoverReplay:
     """The open runs that are not back yet."""
 
     __slots__ = ("_core", "_led_at_us", "_queued", "_replaying", "_timed", "_untimed", "_withheld")
 
-    def __init__(self, core: Core, dues: Dues | None) -> None:
+    def __init__(self, core: Core, dues: TimerIndex | None) -> None:
         """Begin to wake the open runs. `dues` is None for a standalone engine."""
         self._core = core
         self._led_at_us = core.log.now_us()
         self._timed: list[TimerKey] = []
         """The first timer of each run that has one, a heap."""
-        self._untimed: deque[Run] = deque()
-        self._replaying: dict[Run, TimerKey | None] = {}
+        self._untimed: deque[RunState] = deque()
+        self._replaying: dict[RunState, TimerKey | None] = {}
         self._withheld: list[TimerKey] = []
-        self._queued: deque[Run] = deque()
+        self._queued: deque[RunState] = deque()
         """Runs that were queued for replay with unknown due times."""
         for run in core.table.open_runs():
             if run.is_parked:
@@ -56,7 +56,7 @@ class Waking:
                 self._timed.append(first)
         heapify(self._timed)
 
-    def queue(self, run: Run) -> None:
+    def queue(self, run: RunState) -> None:
         """Replay a run whose due times are unknown. Overdue timers wait until it is back."""
         if run.program is None and run.held is None:
             self._core.queue(run)
@@ -92,7 +92,7 @@ class Waking:
             run = self._core.table.find(first.workflow_id, first.ordinal)
         else:
             run = self._untimed.popleft()
-        if not isinstance(run, Run) or not run.is_open or run.is_parked:
+        if not isinstance(run, RunState) or not run.is_open or run.is_parked:
             return  # One that has parked since has a timer of its own, and may have left memory.
         if run.program is None and run.held is None:
             self._core.queue(run)
@@ -138,7 +138,7 @@ class Waking:
                 core.timers.add(key)
 
 
-def is_coming(run: Run) -> bool:
+def is_coming(run: RunState) -> bool:
     """Whether a run is on its way back: its replay goes on by itself."""
     program = run.program
     if program is None:

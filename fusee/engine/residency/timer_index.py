@@ -15,21 +15,21 @@ from fusee.record.kinds import AttemptFailed, Completed, Scheduled
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.run_state import Run
+    from fusee.engine.run_state import RunState
 
 
-class Dues:
+class TimerIndex:
     """Due times by run and position. Knows nothing of runs without any."""
 
     __slots__ = ("_is_kept", "_of", "_unread")
 
     def __init__(self) -> None:
-        self._of: dict[Run, dict[int, int]] = {}
-        self._unread: dict[Run, None] = {}
+        self._of: dict[RunState, dict[int, int]] = {}
+        self._unread: dict[RunState, None] = {}
         """Runs whose records are to be read from the first."""
         self._is_kept = True
 
-    def note(self, run: Run, records: bytes | memoryview) -> None:
+    def note(self, run: RunState, records: bytes | memoryview) -> None:
         """Take in the next group of a run."""
         found = decode_records(records)  # Unread or not: what is foreign must not get by (K-4).
         if run in self._unread:
@@ -47,17 +47,17 @@ class Dues:
         else:
             self._of.pop(run, None)
 
-    def forget(self, run: Run) -> None:
+    def forget(self, run: RunState) -> None:
         """A run has ended, or has left memory: then the store knows when it is due."""
         self._of.pop(run, None)
         self._unread.pop(run, None)
 
-    def expect(self, run: Run) -> None:
+    def expect(self, run: RunState) -> None:
         """A run has come from the store: its records are read later, as a whole."""
         if self._is_kept:
             self._unread[run] = None
 
-    def begin(self, runs: Iterable[Run]) -> None:
+    def begin(self, runs: Iterable[RunState]) -> None:
         """Begin anew with these runs, whose records are read later, a few at a time."""
         self._of.clear()
         self._unread = dict.fromkeys(runs)
@@ -76,7 +76,7 @@ class Dues:
                 self.note(run, group)
         return bool(self._unread)
 
-    def first(self, run: Run) -> TimerKey | None:
+    def first(self, run: RunState) -> TimerKey | None:
         """Return the first timer of a run, None when it has none."""
         dues = self._of.get(run)
         if dues is None:

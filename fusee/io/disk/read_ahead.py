@@ -14,16 +14,16 @@ from typing import TYPE_CHECKING, Self
 from fusee.log.recovery.read_window import READ_BYTES
 
 if TYPE_CHECKING:
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.read_window import ReadFunction
 
 _SMALL_BYTES = READ_BYTES // 4
 """Below this a request is a look at something, and no reason to leave the place."""
 
 
 class ReadAhead:
-    """A `Read` for one scan. Close it before anybody else reads; a `with` does."""
+    """A `ReadFunction` for one scan. Close it before anybody else reads; a `with` does."""
 
-    def __init__(self, read: Read) -> None:
+    def __init__(self, read: ReadFunction) -> None:
         self._read = read
         self._pool = ThreadPoolExecutor(1, "fusee-read")
         self._file = ""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
-    from fusee.io.host.environment import Aside
+    from fusee.io.host.environment import BackgroundJob
 
 T = TypeVar("T")
 END_S_MAX = 5.0
@@ -20,10 +20,10 @@ class StillWorking(Exception):
     """The wait was cancelled and the work, which cannot be, has not ended."""
 
 
-async def beside(
+async def run_in_background(
     work: Callable[[], T],
     name: str,
-    run_aside: Callable[[Callable[[], None], str], Aside],
+    run_aside: Callable[[Callable[[], None], str], BackgroundJob],
     wake: Callable[[Callable[[], None]], object],
     *,
     break_off: Callable[[], object] | None = None,

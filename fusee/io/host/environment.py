@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.clock import SystemClock
-from fusee.io.host.gil import GivingWay
+from fusee.io.host.gil import GilYielder
 from fusee.io.host.thread_pool import StepThreads
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.io.host.thread_pool import OnResult
     from fusee.io.host.wakeup import Wake
     from fusee.sdk.step import StepSpec
-    from fusee.vr.state import Timing
+    from fusee.vr.state import ProtocolTiming
 
 
 class Threads(Protocol):
@@ -53,7 +53,7 @@ class Threads(Protocol):
         ...
 
 
-class Aside(Protocol):
+class BackgroundJob(Protocol):
     """Work that goes on beside the owner's loop."""
 
     def join(self, timeout: float | None = None) -> None:
@@ -68,20 +68,20 @@ class NeverDone:
         """There is nothing to wait for."""
 
 
-def run_here(work: Callable[[], None], name: str) -> Aside:
+def run_here(work: Callable[[], None], name: str) -> BackgroundJob:
     """Do work at once, on the thread that asks for it."""
     work()
     return NeverDone()  # Any more.
 
 
-def thread_apart(work: Callable[[], None], name: str) -> Aside:
+def thread_apart(work: Callable[[], None], name: str) -> BackgroundJob:
     """Do work in a daemon thread of its own. Raises RuntimeError if the system gives no more."""
     thread = Thread(target=work, name=name, daemon=True)
     thread.start()
     return thread
 
 
-def thread_aside(work: Callable[[], None], name: str) -> Aside:
+def thread_aside(work: Callable[[], None], name: str) -> BackgroundJob:
     """Do work in a daemon thread of its own; here and now where the system gives no more threads.
 
     It keeps the loop for some milliseconds then. Undone it would leave a store without a batch.
@@ -92,7 +92,7 @@ def thread_aside(work: Callable[[], None], name: str) -> Aside:
         return run_here(work, name)
 
 
-class Looking(Protocol):
+class PeriodicCheck(Protocol):
     """Something is looked at beside the owner's loop, again and again."""
 
     def close(self) -> None:
@@ -100,7 +100,7 @@ class Looking(Protocol):
         ...
 
 
-class ThreadLooking:
+class ThreadPeriodicCheck:
     """Looks every so many seconds, in a daemon thread of its own."""
 
     __slots__ = ("_closed", "_look", "_period_s", "_thread")
@@ -124,7 +124,7 @@ class ThreadLooking:
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class Environment:
     """The sources of everything that differs between two runs of the same program."""
 
     clock: Clock = field(default_factory=SystemClock)
@@ -133,10 +133,10 @@ class Surroundings:
     random: Random = field(default_factory=Random)
     """Spreads retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
-    run_aside: Callable[[Callable[[], None], str], Aside] = thread_aside
-    run_apart: Callable[[Callable[[], None], str], Aside] = thread_apart
+    run_aside: Callable[[Callable[[], None], str], BackgroundJob] = thread_aside
+    run_apart: Callable[[Callable[[], None], str], BackgroundJob] = thread_apart
     """For what may take minutes, and can wait for a thread."""
-    give_way: Callable[[], None] = field(default_factory=GivingWay)
+    give_way: Callable[[], None] = field(default_factory=GilYielder)
     """Lets the owner's thread run, in work beside it that takes long."""
     clock_look_s: float = 1.0
     """How long to trust that nobody sets the wall clock: due times are looked at so often."""
@@ -147,9 +147,9 @@ class Surroundings:
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
     """What is called for a step: its own function, or what a test puts in its place, which is
     async where the step's own function is."""
-    look_aside: Callable[[Callable[[], None], float, str], Looking] = ThreadLooking
+    look_aside: Callable[[Callable[[], None], float, str], PeriodicCheck] = ThreadPeriodicCheck
     """Calls a function every so many seconds, also while the owner's loop stands still."""
     python: str = field(default_factory=platform.python_version)
     """Recorded with each start, for a text that says what has changed since."""
-    timing: Timing | None = None
+    timing: ProtocolTiming | None = None
     """How long a replica waits for the others of its group, where not as long as usual."""

@@ -21,7 +21,7 @@ here, without pauses."""
 TAKEN_PARTS = 9
 
 
-class GivingWay:
+class GilYielder:
     """Lets the owner's thread run. Called now and then by the one thread that works beside it."""
 
     __slots__ = ("_clock", "_not_before", "_sleep")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.io.host.environment import Aside
+    from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
 
 CLOSE_S_MAX = 10.0
@@ -18,17 +18,17 @@ AGAIN_S = 0.05
 """How soon a thread is asked for again."""
 
 
-class Errands:
+class SerialExecutor:
     """Belongs to the owner's thread. What is done raises nothing."""
 
     def __init__(
-        self, run_apart: Callable[[Callable[[], None], str], Aside], wake: Wake, name: str
+        self, run_apart: Callable[[Callable[[], None], str], BackgroundJob], wake: Wake, name: str
     ) -> None:
         self._run_apart = run_apart
         self._wake = wake
         self._name = name
         self._waiting: deque[Callable[[], None]] = deque()
-        self._working: Aside | None = None
+        self._working: BackgroundJob | None = None
         self._again: asyncio.TimerHandle | None = None
 
     def add(self, work: Callable[[], None]) -> None:

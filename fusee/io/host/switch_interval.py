@@ -14,7 +14,7 @@ from threading import Lock
 SHORT_S = 0.0005
 
 
-class ShortSwitches:
+class SwitchInterval:
     """Held by each who needs threads to take turns every 0.5 ms."""
 
     def __init__(self) -> None:
@@ -40,5 +40,5 @@ class ShortSwitches:
                 sys.setswitchinterval(self._before_s)
 
 
-SHORT_SWITCHES = ShortSwitches()
+SHORT_SWITCHES = SwitchInterval()
 """There is one interpreter lock, so there is one of these."""

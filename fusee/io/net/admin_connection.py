@@ -10,8 +10,8 @@ import asyncio
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.logging import logger
-from fusee.wire.admin_messages import No, NoReason, decode_question, encode
-from fusee.wire.frame import BadFrame, FrameDecoder, FrameFault, FrameKind, encode_parts
+from fusee.wire.admin_messages import RequestRefusal, RequestRefusalReason, decode_question, encode
+from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_parts
 from fusee.wire.hello import TEXT_MAX
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ IDLE_S = 30.0
 """How long a visitor may say nothing."""
 
 
-class Desk(Protocol):
+class RequestHandler(Protocol):
     """Who answers operators."""
 
     async def answer(self, question: Question) -> Answer:
@@ -33,15 +33,15 @@ class Desk(Protocol):
         ...
 
 
-class Visit(asyncio.Protocol):
+class AdminConnection(asyncio.Protocol):
     """The connection of one operator's command. Takes over a socket that is connected."""
 
     def __init__(
         self,
         transport: asyncio.Transport,
         decoder: FrameDecoder,
-        desk: Desk,
-        on_end: Callable[[Visit, BadFrame | None], None],
+        desk: RequestHandler,
+        on_end: Callable[[AdminConnection, BadFrame | None], None],
     ) -> None:
         self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.tls: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
@@ -100,12 +100,16 @@ class Visit(asyncio.Protocol):
             if frame is None:
                 self._transport.resume_reading()
                 return
-            if frame.kind is not FrameKind.REQUEST:
-                raise BadFrame(FrameFault.UNEXPECTED_KIND, frame.kind.name)
+            if frame.kind is not WireFrameKind.REQUEST:
+                raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
             question = decode_question(frame.body)
         except BadFrame as bad:
             self._bad = bad
-            self._say(No(NoReason.NOT_UNDERSTOOD, f"{bad}: is it another release?"[:TEXT_MAX]))
+            self._say(
+                RequestRefusal(
+                    RequestRefusalReason.NOT_UNDERSTOOD, f"{bad}: is it another release?"[:TEXT_MAX]
+                )
+            )
             self.close()
             return
         self._forget_deadline()
@@ -117,7 +121,9 @@ class Visit(asyncio.Protocol):
             answer = await self._desk.answer(question)
         except Exception as error:  # A question must not end the replica; the answer says it.
             LOGGER.exception("an operator's question failed")
-            answer = No(NoReason.FAILED, f"{type(error).__name__}: {error}"[:TEXT_MAX])
+            answer = RequestRefusal(
+                RequestRefusalReason.FAILED, f"{type(error).__name__}: {error}"[:TEXT_MAX]
+            )
         self._answering = None
         self._say(answer)
         self._expect_more()

@@ -18,10 +18,10 @@ from fusee.base.addresses import split_address
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.io.net.admin_connection import Visit
+    from fusee.io.net.admin_connection import AdminConnection
     from fusee.io.net.peer_connection import PeerConnection
     from fusee.io.net.tls import Tls
-    from fusee.wire.hello import Purpose, Self
+    from fusee.wire.hello import LocalIdentity, Purpose
 
 AGREED_S: Final = 2.0
 """So long the old connection waits for the new one."""
@@ -31,10 +31,10 @@ LATER_S: Final = 5.0
 """Of two who renew at once the one with the larger slot leaves it to the other."""
 
 
-class Calling(Protocol):
+class Reconnector(Protocol):
     """The connections of this replica."""
 
-    me: Self
+    me: LocalIdentity
 
     async def call_once(
         self, slot: int, purpose: Purpose, host: str, port: int
@@ -43,15 +43,17 @@ class Calling(Protocol):
         ...
 
 
-class Renewal:
+class CertRotation:
     """Looks after the connections that were secured by `tls`."""
 
-    def __init__(self, tls: Tls, peers: Calling) -> None:
+    def __init__(self, tls: Tls, peers: Reconnector) -> None:
         self._tls = tls
         self._peers = peers
         self._going: asyncio.Task[None] | None = None
 
-    def look(self, connections: Iterable[PeerConnection], visits: Iterable[Visit]) -> None:
+    def look(
+        self, connections: Iterable[PeerConnection], visits: Iterable[AdminConnection]
+    ) -> None:
         """Called with every tick: begin with the next one that was secured by older files."""
         for visit in visits:
             if not self._tls.still_trusts(visit.tls):

@@ -31,7 +31,7 @@ _TURNS_TO_COME_IN = 5
 _NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
-class Doorway:
+class Listener:
     """The listening side of one replica."""
 
     def __init__(

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable
 
-    from fusee.wire.session import Ended, Heard, Session
+    from fusee.wire.session import ReceivedMessage, Session, SessionEnd
 
 HELLO_S = 2.0
 """How long the other side may take to say who it is."""
@@ -46,7 +46,7 @@ class ConnectionOwner(Protocol):
         """An operator is there, no replica: the socket is the owner's from here on."""
         ...
 
-    def heard(self, connection: PeerConnection, message: Heard) -> None:
+    def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
         """The peer has said something."""
         ...
 
@@ -205,7 +205,7 @@ class PeerConnection(asyncio.Protocol):
         self._is_wanted = is_wanted
         self._read(is_wanted=is_wanted)
 
-    def refuse(self, ended: Ended) -> None:
+    def refuse(self, ended: SessionEnd) -> None:
         """Hang up at once, because of what the peer has said."""
         if self._transport is not None and self.session.ended is None:
             self.session.ended = ended

@@ -30,11 +30,11 @@ from msgspec.structs import replace
 
 from fusee.base.addresses import join_address, split_address
 from fusee.base.limits import STRANGERS_MAX, VISITS_MAX
-from fusee.io.net.admin_connection import Visit
-from fusee.io.net.cert_rotation import Renewal
-from fusee.io.net.listener import Doorway
+from fusee.io.net.admin_connection import AdminConnection
+from fusee.io.net.cert_rotation import CertRotation
+from fusee.io.net.listener import Listener
 from fusee.io.net.peer_connection import HELLO_S, PeerConnection
-from fusee.io.net.refusal_counter import Refusals
+from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.io.net.tls import reason_of
 from fusee.vr.messages import encode
 from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
@@ -46,15 +46,15 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.base.measurements import PeerTraffic
-    from fusee.io.net.admin_connection import Desk
-    from fusee.io.net.rpc import Lines
+    from fusee.io.net.admin_connection import RequestHandler
+    from fusee.io.net.rpc import RpcTransport
     from fusee.io.net.tls import Tls
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
     from fusee.wire.frame import BadFrame
-    from fusee.wire.hello import Self
-    from fusee.wire.session import Heard
+    from fusee.wire.hello import LocalIdentity
+    from fusee.wire.session import ReceivedMessage
 
 AGAIN_S_MIN, AGAIN_S_MAX = 0.005, 0.2
 STAYS_AWAY_S = 0.5
@@ -90,18 +90,18 @@ class Peers:
 
     def __init__(
         self,
-        me: Self,
+        me: LocalIdentity,
         owner: PeersOwner,
         random: Random,
         tls: Tls | None = None,
         *,
-        desk: Desk | None = None,
-        lines: Lines | None = None,
+        desk: RequestHandler | None = None,
+        lines: RpcTransport | None = None,
         hello_s: float = HELLO_S,
     ) -> None:
         self.me = me
         """What the next hello says; connections that are agreed stay."""
-        self.refused = Refusals()
+        self.refused = RefusalCounter()
         """Connections that were refused or ended by a fault, by reason."""
         self.dropped: Counter[int] = Counter()
         """Messages that found no connection or no room, by slot."""
@@ -112,13 +112,13 @@ class Peers:
         self._hello_s = hello_s
         self._desk = desk
         self._lines = lines
-        self._visits: dict[Visit, None] = {}  # In the order in which they came.
+        self._visits: dict[AdminConnection, None] = {}  # In the order in which they came.
         self._up: dict[int, PeerConnection] = {}
         self._all: dict[PeerConnection, None] = {}  # In the order in which they were made.
         self._calls: dict[tuple[int, Purpose, str, int], asyncio.Task[None]] = {}
         listening = tls.listening if tls is not None else None
-        self._door = Doorway(self._connection, self.refused.note, listening, hello_s)
-        self._renewal = Renewal(tls, self) if tls is not None else None
+        self._door = Listener(self._connection, self.refused.note, listening, hello_s)
+        self._renewal = CertRotation(tls, self) if tls is not None else None
         self._has_failed = False
         self._last_message: AnyMessage | None = None
         self._last_frame = b""
@@ -169,7 +169,7 @@ class Peers:
         """Whether there may be such a connection: applications of members call each other."""
         return purpose is Purpose.PROTOCOL or (self._lines is not None and slot < GUESTS_FROM)
 
-    def meet(self, table: Table, guests: tuple[Member, ...]) -> None:
+    def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
         """Go by another table of members, on the same connections as far as they are in it.
 
         Who is in it no more is hung up on, and not let in again (L-2). Neither is a replica that
@@ -382,16 +382,16 @@ class Peers:
             transport.abort()
             return
 
-        def on_end(visit: Visit, bad: BadFrame | None) -> None:
+        def on_end(visit: AdminConnection, bad: BadFrame | None) -> None:
             self._visits.pop(visit, None)
             if bad is not None:
                 self.refused.note(connection.address, str(bad.fault), str(bad))
 
-        visit = Visit(transport, connection.session.take_decoder(), self._desk, on_end)
+        visit = AdminConnection(transport, connection.session.take_decoder(), self._desk, on_end)
         self._visits[visit] = None
         transport.set_protocol(visit)
 
-    def heard(self, connection: PeerConnection, message: Heard) -> None:
+    def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
         """A member has said something; what a replaced connection still brings is late."""
         peer = connection.session.peer
         assert peer is not None
@@ -425,7 +425,7 @@ class Peers:
             except BaseException as error:
                 self.failed(error)
 
-    def _lines_of(self, connection: PeerConnection) -> Lines | None:
+    def _lines_of(self, connection: PeerConnection) -> RpcTransport | None:
         """Return who has this connection, if it is one for calls."""
         peer = connection.session.peer
         is_theirs = peer is not None and peer.purpose is Purpose.CALLS and peer.slot < GUESTS_FROM

@@ -11,7 +11,7 @@ HOSTS_MAX = 32
 """So many are told of for each reason: scanners must not silence what is wrong with a member."""
 
 
-class Refusals(Counter[str]):
+class RefusalCounter(Counter[str]):
     """How many there were, by reason."""
 
     def __init__(self) -> None:

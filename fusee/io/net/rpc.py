@@ -4,8 +4,8 @@
     send ──> frames ──> given ──────────────────────> the socket, while it takes bytes
     on_heard <───────── heard <────────────────────── the socket, while there is room
 
-Implements `wire.calls.CallTransport`. Each connection is a `Line`: what passes between the two
-threads lies in it, published first and rung for second (`fusee.io.host.wakeup`). Each of its
+Implements `wire.calls.CallTransport`. Each connection is a `RpcChannel`: what passes between the
+two threads lies in it, published first and rung for second (`fusee.io.host.wakeup`). Each of its
 numbers is written by one thread only. Rules PL-1 to PL-4, docs/internals/replication.md.
 """
 
@@ -21,8 +21,8 @@ from fusee.base.limits import (
     PEER_QUEUE_BYTES_MAX,
 )
 from fusee.io.host.wakeup import Wakeup
-from fusee.wire.frame import BadFrame, FrameFault
-from fusee.wire.session import Ended, call_frame, opened
+from fusee.wire.frame import BadFrame, WireFrameFault
+from fusee.wire.session import SessionEnd, call_frame, verify_body
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -34,7 +34,7 @@ _WEIGHT_BYTES = 64
 """What the smallest message costs in memory beside its bytes."""
 
 
-class Line:
+class RpcChannel:
     """One connection to a member, as both threads see it."""
 
     __slots__ = (
@@ -59,7 +59,7 @@ class Line:
         self.given: deque[bytes] = deque()
         self.given_bytes = 0
         self.taken_bytes = 0
-        self.fault: Ended | None = None
+        self.fault: SessionEnd | None = None
         self.is_told = False
         """The application knows that it has ended."""
         # The node's.
@@ -70,22 +70,22 @@ class Line:
         self.has_ended = False
 
 
-class Lines:
+class RpcTransport:
     """One line to each member at most, and one that waits for it to end (PL-2)."""
 
     def __init__(self, group_id: bytes, wake_application: Wake, wake_node: Wake) -> None:
         self._group_id = group_id
         self._up = Wakeup(wake_application, self._hear)
         self._down = Wakeup(wake_node, self._serve)
-        self._new: deque[Line] = deque()
+        self._new: deque[RpcChannel] = deque()
         # The application's.
         self._on_heard: Callable[[int, bytes], None] | None = None
         self._on_disconnected: Callable[[int], None]
-        self._known: dict[int, Line] = {}
+        self._known: dict[int, RpcChannel] = {}
         # The node's.
-        self._lines: dict[PeerConnection, Line] = {}
-        self._now: dict[int, Line] = {}
-        self._next: dict[int, Line] = {}
+        self._lines: dict[PeerConnection, RpcChannel] = {}
+        self._now: dict[int, RpcChannel] = {}
+        self._next: dict[int, RpcChannel] = {}
 
     # ------------------------------------------------------------ the application's loop
 
@@ -121,9 +121,9 @@ class Lines:
         """
         line = self._known.get(slot)
         if line is not None:
-            self._refuse(line, Ended(FrameFault.BAD_BODY, reason))
+            self._refuse(line, SessionEnd(WireFrameFault.BAD_BODY, reason))
 
-    def _refuse(self, line: Line, fault: Ended) -> None:
+    def _refuse(self, line: RpcChannel, fault: SessionEnd) -> None:
         if line.fault is None:
             line.fault = fault
             self._down.ring()
@@ -138,7 +138,7 @@ class Lines:
         for line in list(self._known.values()):
             self._take(line, self._on_heard)
 
-    def _take(self, line: Line, on_heard: Callable[[int, bytes], None]) -> None:
+    def _take(self, line: RpcChannel, on_heard: Callable[[int, bytes], None]) -> None:
         has_ended = line.has_ended  # Read before the rest: what was heard until then is there.
         until_bytes = line.taken_bytes + CALLS_HEARD_ONCE_BYTES_MAX
         for _ in range(min(len(line.heard), CALLS_HEARD_ONCE_MAX)):
@@ -159,18 +159,18 @@ class Lines:
             self._down.ring()
             self._on_disconnected(line.slot)
 
-    def _open(self, line: Line, body: bytes) -> bytes | None:
+    def _open(self, line: RpcChannel, body: bytes) -> bytes | None:
         try:
-            return bytes(opened(self._group_id, body))
+            return bytes(verify_body(self._group_id, body))
         except BadFrame as bad:
-            self._refuse(line, Ended(bad.fault, str(bad)))
+            self._refuse(line, SessionEnd(bad.fault, str(bad)))
             return None
 
     # ------------------------------------------------------------ the node's thread
 
     def agreed(self, connection: PeerConnection, slot: int) -> None:
         """A member is there. If it was there already the old connection is void."""
-        line = self._lines[connection] = Line(slot, connection)
+        line = self._lines[connection] = RpcChannel(slot, connection)
         connection.gives_way = True
         before = self._next.get(slot) or self._now.get(slot)
         self._next[slot] = line
@@ -211,7 +211,7 @@ class Lines:
         for line in list(self._next.values()):
             self._begin(line)
 
-    def _begin(self, line: Line) -> None:
+    def _begin(self, line: RpcChannel) -> None:
         """Tell the application of a line once it knows that the one before has ended."""
         if line.slot not in self._now:
             self._now[line.slot] = line
@@ -220,14 +220,14 @@ class Lines:
             self._up.ring()
         self._read(line)
 
-    def _write(self, line: Line) -> None:
+    def _write(self, line: RpcChannel) -> None:
         connection = line.connection
         while line.given and not connection.is_full:
             frame = line.given.popleft()
             connection.write(frame)
             line.written_bytes += _weight(frame)
 
-    def _read(self, line: Line) -> None:
+    def _read(self, line: RpcChannel) -> None:
         """Leave to the member what the application has no time for (PL-3)."""
         has_room = line.heard_bytes - line.taken_bytes <= CALLS_HEARD_BYTES_MAX
         is_wanted = has_room and self._now.get(line.slot) is line

@@ -19,7 +19,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import SHARD_COUNT
 from fusee.io.wal.files import NewGroup, load_superblock, save_superblock
 from fusee.log.recovery.standalone_scan import LogScan
-from fusee.log.superblock import BatchId, Checkpoint, Member, Role, Unknown
+from fusee.log.superblock import BatchId, Checkpoint, Member, Role, UncertainOps
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.reconfig.members import FIRST_EPOCH
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 NO_CHECKPOINT = Checkpoint()
 
 
-class Founded(msgspec.Struct, frozen=True):
+class BootstrapPoint(msgspec.Struct, frozen=True):
     """What the members of a group have in common when it begins."""
 
     group_id: bytes
@@ -44,7 +44,7 @@ def found_group(
     members: tuple[Member, ...],
     checkpoint: Checkpoint = NO_CHECKPOINT,
     format_level: int = NEWEST_LEVEL,
-) -> Founded:
+) -> BootstrapPoint:
     """Make the directory of a lone engine that of slot 0, in one write of its superblock.
 
     `checkpoint` is its run store at the end of the log; none where the log reaches back to its
@@ -94,10 +94,10 @@ def found_group(
     )
     save_superblock(device, founded, stored)
     head = BatchId(end.op, end.hash)
-    return Founded(superblock.group_id, head, superblock.shard_count, format_level)
+    return BootstrapPoint(superblock.group_id, head, superblock.shard_count, format_level)
 
 
-def new_member(founded: Founded, members: tuple[Member, ...], slot: int) -> NewGroup:
+def new_member(founded: BootstrapPoint, members: tuple[Member, ...], slot: int) -> NewGroup:
     """Return what a member's directory is formatted as."""
     _check(members)
     return NewGroup(
@@ -108,11 +108,13 @@ def new_member(founded: Founded, members: tuple[Member, ...], slot: int) -> NewG
         format_level=founded.format_level,
         epoch=FIRST_EPOCH,
         members=members,
-        unknown=Unknown(1, 0, founded.head.op) if founded.head.op else None,
+        unknown=UncertainOps(1, 0, founded.head.op) if founded.head.op else None,
     )
 
 
-def new_learner(group: Founded, epoch: int, members: tuple[Member, ...], own: Member) -> NewGroup:
+def new_learner(
+    group: BootstrapPoint, epoch: int, members: tuple[Member, ...], own: Member
+) -> NewGroup:
     """Return what the directory is formatted as that is to take over a slot, or a new one.
 
     `members` are those of the present epoch. It is none of them until the group has decided so.

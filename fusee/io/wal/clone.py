@@ -17,7 +17,7 @@ import msgspec
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import DATA, build_batch, sections
 from fusee.record.group import join_sections
 
@@ -76,7 +76,7 @@ def write_log(
 
     Raises what `batches` raises, `StorageFull`, and OSError; then the directory is of no use.
     """
-    log = FileLog.open(
+    log = StandaloneLog.open(
         device, submitter=_Inline(device), on_batch=_none, now_us=0, format_new=new, sizes=sizes
     ).log
     view = log.superblock.view + 1  # A lone engine leads a view of its own in each life.

@@ -9,14 +9,14 @@ from collections import deque
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
-from fusee.io.wal.log_base import OpenLog
-from fusee.log.replica_writer import MemberWriter
+from fusee.io.wal.log_base import WriteAheadLog
+from fusee.log.replica_writer import ReplicaWriter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
 
     from fusee.log.device import Device, Submitter
-    from fusee.log.superblock import Stored
+    from fusee.log.superblock import SuperblockVersion
 
     Done = Callable[[BaseException | None], None]
     Steps = Generator[tuple[str, int, memoryview] | None, None, None]
@@ -28,11 +28,11 @@ class _Step(Enum):
     """A duty has no more writes."""
 
 
-class QueuedLog(OpenLog[MemberWriter]):
+class QueuedLog(WriteAheadLog[ReplicaWriter]):
     """Effects come in the order of submission, and nothing is durable after an error (S-8)."""
 
     def __init__(
-        self, device: Device, submitter: Submitter, writer: MemberWriter, stored: Stored
+        self, device: Device, submitter: Submitter, writer: ReplicaWriter, stored: SuperblockVersion
     ) -> None:
         super().__init__(device, submitter, writer, stored)
         self._waiting: deque[tuple[Steps, Done]] = deque()

@@ -16,7 +16,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, MIB, SHARD_COUNT, STORAGE_RESERVE_BYTES
 from fusee.log import superblock as sb
 from fusee.log.device import NoSpace
-from fusee.log.recovery.read_window import check_of_disk, read_blocks
+from fusee.log.recovery.read_window import raise_unless_disk_error, read_blocks
 from fusee.log.segment import (
     DATA_START,
     HEADER_COPIES,
@@ -38,16 +38,16 @@ from fusee.log.superblock import (
     Member,
     Origin,
     Role,
-    Stored,
     Superblock,
-    Unknown,
+    SuperblockVersion,
+    UncertainOps,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
 
     from fusee.log.device import Device
-    from fusee.log.segment_writer import Preparation
+    from fusee.log.segment_writer import SegmentPlan
 
     Saving = Generator[tuple[int, bytes], None, "T"]
     """Offset and content of one copy after another, each of them to be durable before the next."""
@@ -70,7 +70,7 @@ class NewGroup(msgspec.Struct, frozen=True):
     epoch: int = 0
     members: tuple[Member, ...] = ()
     outside: tuple[Member, ...] = ()
-    unknown: Unknown | None = None
+    unknown: UncertainOps | None = None
     """What a new member of a group that has a log cannot speak about."""
     origin: Origin | None = None
     format_level: int = NEWEST_LEVEL
@@ -96,7 +96,7 @@ def read_copies(device: Device) -> list[bytes | None]:
         try:
             copies.append(device.read(sb.FILE, sb.copy_offset(copy), BLOCK_SIZE))
         except OSError as error:
-            check_of_disk(error)
+            raise_unless_disk_error(error)
             copies.append(None)
     return copies
 
@@ -109,7 +109,7 @@ def read_superblock(device: Device) -> Superblock | None:
     return None if device.size(sb.FILE) < 0 else sb.choose(read_copies(device)).superblock
 
 
-def load_superblock(device: Device) -> tuple[Stored, list[int]] | None:
+def load_superblock(device: Device) -> tuple[SuperblockVersion, list[int]] | None:
     """Return the superblock and which copies were damaged or lost; None if there is no file.
 
     Bad copies are rewritten before anything else happens, unreadable ones first, so that a
@@ -125,13 +125,13 @@ def load_superblock(device: Device) -> tuple[Stored, list[int]] | None:
     return stored, [copy for copy in repaired if not _left_behind(copies[copy], copy, stored)]
 
 
-def _left_behind(block: bytes | None, copy: int, stored: Stored) -> bool:
+def _left_behind(block: bytes | None, copy: int, stored: SuperblockVersion) -> bool:
     """Whether a copy is of the update before or after: its process was killed in between."""
     found = sb.decode_copy(block, copy)
-    return isinstance(found, Stored) and abs(found.sequence - stored.sequence) == 1
+    return isinstance(found, SuperblockVersion) and abs(found.sequence - stored.sequence) == 1
 
 
-def _copies(device: Device, stored: Stored, copies: Iterable[int]) -> Saving[int]:
+def _copies(device: Device, stored: SuperblockVersion, copies: Iterable[int]) -> Saving[int]:
     """Yield copies to be written one after another; return how many of all four read back well.
 
     One that does not is written once more. A disk that only says it has written a copy would
@@ -148,7 +148,9 @@ def _copies(device: Device, stored: Stored, copies: Iterable[int]) -> Saving[int
     return sb.COPY_COUNT - len(bad)
 
 
-def saving(device: Device, superblock: Superblock, before: Stored) -> Saving[Stored]:
+def saving(
+    device: Device, superblock: Superblock, before: SuperblockVersion
+) -> Saving[SuperblockVersion]:
     """Yield what is to be written for the successor of `before`, and return it.
 
     One copy after another: at every moment two copies agree on the old or the new one. Raises
@@ -171,7 +173,9 @@ def _write_here(device: Device, steps: Saving[T]) -> T:
         device.write(sb.FILE, offset, data)
 
 
-def save_superblock(device: Device, superblock: Superblock, before: Stored) -> Stored:
+def save_superblock(
+    device: Device, superblock: Superblock, before: SuperblockVersion
+) -> SuperblockVersion:
     """Write the successor of `before` here and now; see `saving`."""
     return _write_here(device, saving(device, superblock, before))
 
@@ -204,7 +208,7 @@ def check_blank(device: Device, *, has_store: bool = False) -> None:
         )
 
 
-def format_directory(device: Device, new: NewGroup, *, now_us: int) -> Stored:
+def format_directory(device: Device, new: NewGroup, *, now_us: int) -> SuperblockVersion:
     """Make a new superblock. The first segment follows in `ensure_first_segment`.
 
     Time will never be before `now_us` here: a member must not take that from its own clock.
@@ -254,7 +258,7 @@ def ensure_first_segment(device: Device, superblock: Superblock, sizes: SegmentS
 # ---------------------------------------------------------------- segments
 
 
-def make_segment(device: Device, preparation: Preparation) -> None:
+def make_segment(device: Device, preparation: SegmentPlan) -> None:
     """Carry out a preparation; may run on any thread.
 
     The name of a segment appears last, so a crash leaves at most a spare with the header of
@@ -277,7 +281,7 @@ def make_segment(device: Device, preparation: Preparation) -> None:
     device.rename(preparation.spare, header.file)
 
 
-def _storage_full(preparation: Preparation, why: str) -> StorageFull:
+def _storage_full(preparation: SegmentPlan, why: str) -> StorageFull:
     return StorageFull(
         f"{preparation.header.file}: the next log segment needs {preparation.needed_bytes // MIB}"
         f" MiB: {why}. Free space; nothing was lost."

@@ -18,16 +18,18 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.log.device import Device, Submitter
-    from fusee.log.segment_writer import Preparation
-    from fusee.log.superblock import Stored, Superblock
+    from fusee.log.segment_writer import SegmentPlan
+    from fusee.log.superblock import Superblock, SuperblockVersion
 
 W = TypeVar("W", bound=SegmentWriter)
 
 
-class OpenLog(Generic[W]):
+class WriteAheadLog(Generic[W]):
     """An open directory. Belongs to one thread, the owner's, but for `carry_out`."""
 
-    def __init__(self, device: Device, submitter: Submitter, writer: W, stored: Stored) -> None:
+    def __init__(
+        self, device: Device, submitter: Submitter, writer: W, stored: SuperblockVersion
+    ) -> None:
         self._device = device
         self._submitter = submitter
         self._writer = writer
@@ -77,12 +79,12 @@ class OpenLog(Generic[W]):
         if self.failed is not None:
             raise EngineStopped(f"the log has stopped: {self.failed}", self.failed)
 
-    def plan_ahead(self, *, is_needed: bool = False) -> Preparation | None:
+    def plan_ahead(self, *, is_needed: bool = False) -> SegmentPlan | None:
         """Say how the next segment is to be made, None if there is nothing to do now."""
         self._check_running()
         return self._writer.plan_next(is_needed=is_needed)
 
-    def carry_out(self, preparation: Preparation) -> None:
+    def carry_out(self, preparation: SegmentPlan) -> None:
         """Make the segment. Touches the device only, so it may run on any thread."""
         try:
             make_segment(self._device, preparation)
@@ -91,6 +93,6 @@ class OpenLog(Generic[W]):
             raise
         self._lacks_space = False
 
-    def adopt(self, preparation: Preparation, error: BaseException | None = None) -> None:
+    def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
         """Take the segment that `carry_out` made, or learn how that failed."""
         raise NotImplementedError

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from fusee.io.host.environment import Aside, Surroundings
-    from fusee.io.wal.log_base import OpenLog
-    from fusee.log.segment_writer import Preparation
+    from fusee.io.host.environment import BackgroundJob, Environment
+    from fusee.io.wal.log_base import WriteAheadLog
+    from fusee.log.segment_writer import SegmentPlan
 
 LOGGER = logger("fusee")
 SPACE_LOOK_S = 1.0
@@ -27,14 +27,14 @@ FULL_LOOK_S = 10.0
 _SPACE_LOOK_NS = int(SPACE_LOOK_S * 1e9)
 
 
-class Upkeep:
+class LogMaintenance:
     """Looks after one log, on its owner's loop. Does nothing where there are no files."""
 
     def __init__(
         self,
-        log: OpenLog[Any] | None,
+        log: WriteAheadLog[Any] | None,
         loop: asyncio.AbstractEventLoop,
-        surroundings: Surroundings,
+        surroundings: Environment,
         wake: Callable[[Callable[[], None]], object],
         stop: Callable[[BaseException], None],
         on_space: Callable[[bool], None],
@@ -48,7 +48,7 @@ class Upkeep:
         self._run_apart = surroundings.run_apart
         self._monotonic_ns = surroundings.clock.monotonic_ns
         self._working = False
-        self._making: Aside | None = None
+        self._making: BackgroundJob | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._warned = False
         self._space_due_ns = 0
@@ -99,7 +99,7 @@ class Upkeep:
         self._space_due_ns = 0
         self.look()
 
-    def _make(self, preparation: Preparation) -> None:
+    def _make(self, preparation: SegmentPlan) -> None:
         assert self._log is not None
         failure: BaseException | None = None
         try:
@@ -108,7 +108,7 @@ class Upkeep:
             failure = error
         self._wake(lambda: self._made(preparation, failure))
 
-    def _made(self, preparation: Preparation, failure: BaseException | None) -> None:
+    def _made(self, preparation: SegmentPlan, failure: BaseException | None) -> None:
         log = self._log
         self._working = False
         if log is None:

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
-from fusee.log.lookup import Lookup
-from fusee.log.recovery.replica_scan import MemberScan
+from fusee.log.lookup import BatchReader
+from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.superblock import BatchId
 from fusee.vr.reconfig.members import FIRST_EPOCH
@@ -39,16 +39,16 @@ class WholeLog(NamedTuple):
     """All behind `begin`. Raises `DirectoryRefused` where they cannot be read after all."""
 
 
-class Remains:
+class ReadOnlyLog:
     """One member's log. Made by `read_remains`."""
 
-    def __init__(self, device: Device, scan: MemberScan, end: LogEnd) -> None:
+    def __init__(self, device: Device, scan: ReplicaScan, end: LogEnd) -> None:
         self.superblock: Superblock = scan.superblock
         self.end = end
         self.commit_op = scan.commit_op
         self.log = scan.content.log
         headers = {header.number: header for header in scan.headers}
-        self._lookup = Lookup(device.read, headers, self.log)
+        self._lookup = BatchReader(device.read, headers, self.log)
 
     @property
     def epoch(self) -> int:
@@ -96,7 +96,7 @@ class Remains:
         """Return a batch, None if it cannot be read."""
         return self._lookup.batch(op)
 
-    def last_op(self, others: Sequence[Remains] = ()) -> int:
+    def last_op(self, others: Sequence[ReadOnlyLog] = ()) -> int:
         """Return up to which op every batch can be read, here or in another copy."""
         for op in sorted(self.log.damaged, reverse=True):
             if (batch := self._from_others(op, others)) is not None:
@@ -106,7 +106,7 @@ class Remains:
                 return op - 1
         return self.log.head.op
 
-    def batches(self, others: Sequence[Remains] = ()) -> Iterator[Batch]:
+    def batches(self, others: Sequence[ReadOnlyLog] = ()) -> Iterator[Batch]:
         """Yield every batch behind `begin` up to `last_op`, damaged ones from other copies.
 
         Raises `DirectoryRefused` where the disk does not return what it did before.
@@ -121,7 +121,7 @@ class Remains:
                 )
             yield batch
 
-    def _from_others(self, op: int, others: Sequence[Remains]) -> Batch | None:
+    def _from_others(self, op: int, others: Sequence[ReadOnlyLog]) -> Batch | None:
         """Return a damaged batch as another copy has it, known by its hash (H-4)."""
         for other in others:
             batch = other.batch(op)
@@ -150,7 +150,7 @@ def read_whole(device: Device) -> WholeLog:
     return WholeLog(superblock, remains.begin, remains.batches())
 
 
-def read_remains(device: Device) -> Remains:
+def read_remains(device: Device) -> ReadOnlyLog:
     """Read a member's log to its end.
 
     Raises `DirectoryRefused` where nothing can be said of it, `AcknowledgedDataLost` where a
@@ -158,8 +158,8 @@ def read_remains(device: Device) -> Remains:
     """
     superblock = sb.choose(read_copies(device)).superblock
     _check_used(superblock)
-    scan = MemberScan(device.read, device.files(), superblock)
-    return Remains(device, scan, scan.run())
+    scan = ReplicaScan(device.read, device.files(), superblock)
+    return ReadOnlyLog(device, scan, scan.run())
 
 
 def _lone_batches(device: Device, superblock: Superblock) -> Iterator[Batch]:

@@ -20,11 +20,11 @@ from fusee.base.limits import BLOCK_SIZE, MIB
 from fusee.io.wal.files import save_superblock
 from fusee.log.batch import BadBatch, decode_batch
 from fusee.log.boot import SEQ_GAP
-from fusee.log.bracket import Note, bracket_gen
+from fusee.log.bracket import BracketNote, bracket_gen
 from fusee.log.device import NoSpace
 from fusee.log.frame import FrameKind, encode_frame_into
 from fusee.log.recovery.chain import frame_at
-from fusee.log.recovery.read_window import Window
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.log.recovery.salvage import OldSegment, salvage
 from fusee.log.recovery.standalone_scan import load_header
@@ -38,23 +38,23 @@ from fusee.log.segment import (
     segment_name,
     segment_number,
 )
-from fusee.log.superblock import BatchId, LogBase, Unknown
+from fusee.log.superblock import BatchId, LogBase, UncertainOps
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.device import Device
-    from fusee.log.recovery.salvage import Salvaged, Survivor
+    from fusee.log.recovery.salvage import SalvagedBatch, SalvagedLog
     from fusee.log.replica_writer import NewFrame
     from fusee.log.segment import SegmentSizes
-    from fusee.log.superblock import Stored, Superblock
+    from fusee.log.superblock import Superblock, SuperblockVersion
 
 _LOST_FRAME: Final = hash128(b"lost frame")
 """Stands for the hash of the frame that a block of zeros takes the place of."""
 
 
 def rebuild_log(
-    device: Device, stored: Stored, superblock: Superblock, sizes: SegmentSizes
-) -> Stored:
+    device: Device, stored: SuperblockVersion, superblock: Superblock, sizes: SegmentSizes
+) -> SuperblockVersion:
     """Rebuild the log, and return the superblock that names the new one.
 
     `superblock` is that of `stored`, with the run store's newest checkpoint. Raises
@@ -129,17 +129,19 @@ def _leftovers(device: Device, superblock: Superblock, after_number: int) -> lis
     return names
 
 
-def _doubt(salvaged: Salvaged, superblock: Superblock) -> Unknown | None:
+def _doubt(salvaged: SalvagedLog, superblock: Superblock) -> UncertainOps | None:
     """Return the ops behind the new head that this member may have acknowledged (S-11, S-22)."""
     earlier = superblock.unknown
     last_op = max(salvaged.doubt_op, 0 if earlier is None else earlier.last_op)
     op = salvaged.head.op + 1
     if last_op < op:
         return None
-    return Unknown(op, superblock.log_view, last_op if last_op > op else 0)
+    return UncertainOps(op, superblock.log_view, last_op if last_op > op else 0)
 
 
-def _write_log(device: Device, writer: _Writer, salvaged: Salvaged, superblock: Superblock) -> None:
+def _write_log(
+    device: Device, writer: _Writer, salvaged: SalvagedLog, superblock: Superblock
+) -> None:
     log_gen, view = superblock.log_gen, superblock.log_view
     head, written_op = salvaged.head, superblock.base.op
     for survivor in salvaged.batches:
@@ -149,7 +151,7 @@ def _write_log(device: Device, writer: _Writer, salvaged: Salvaged, superblock: 
     writer.add_gap(range(written_op + 1, head.op + 1))
     for survivor in salvaged.candidates:
         # A bracket that is never closed keeps a batch on the disk, outside of the log (H-11).
-        note = Note(BatchId(survivor.op - 1, survivor.prev), head, log_gen=log_gen)
+        note = BracketNote(BatchId(survivor.op - 1, survivor.prev), head, log_gen=log_gen)
         void_gen = bracket_gen(writer.next_seq)
         writer.add(begin_frame(note, void_gen, view))
         writer.add(batch_frame(_read_again(device, survivor), void_gen, view))
@@ -157,8 +159,8 @@ def _write_log(device: Device, writer: _Writer, salvaged: Salvaged, superblock: 
     writer.flush()
 
 
-def _read_again(device: Device, survivor: Survivor) -> Batch:
-    window = Window(device.read, survivor.segment, survivor.size_bytes)
+def _read_again(device: Device, survivor: SalvagedBatch) -> Batch:
+    window = ReadWindow(device.read, survivor.segment, survivor.size_bytes)
     window.file_key = survivor.file_key
     found = frame_at(window, survivor.offset)
     try:

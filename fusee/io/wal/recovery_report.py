@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 import msgspec
 
 if TYPE_CHECKING:
-    from fusee.io.wal.standalone import FileLog
+    from fusee.io.wal.standalone import StandaloneLog
     from fusee.log.recovery.log_end import LogEnd
     from fusee.log.superblock import Superblock
 
 
-class Recovered(msgspec.Struct, frozen=True):
+class RecoveryReport(msgspec.Struct, frozen=True):
     """A log that is open, and what opening it found."""
 
-    log: FileLog
+    log: StandaloneLog
     superblock: Superblock
     end: LogEnd
     ts_us: int

@@ -18,12 +18,12 @@ from fusee.base.errors import StorageFull
 from fusee.io.wal.duty_queue import QueuedLog, nobody_waits
 from fusee.io.wal.files import saving
 from fusee.log import superblock as sb
-from fusee.log.bracket import Note, bracket_gen
+from fusee.log.bracket import BracketNote, bracket_gen
 from fusee.log.content import Bracket
 from fusee.log.device import NotBegun
-from fusee.log.lookup import Lookup, look_through
+from fusee.log.lookup import BatchReader, scrub_piece
 from fusee.log.replica_writer import (
-    MemberWriter,
+    ReplicaWriter,
     batch_frame,
     begin_frame,
     commit_frame,
@@ -32,7 +32,7 @@ from fusee.log.replica_writer import (
 from fusee.log.retained_length import first_kept
 from fusee.log.start_points import enter_segment
 from fusee.log.superblock import BatchId, LogBase, Role
-from fusee.vr.catch_up import fitting
+from fusee.vr.catch_up import fit_in_message
 from fusee.vr.log_write import identity_of
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Rewrite, Save, Stage, Write
 
@@ -41,25 +41,25 @@ if TYPE_CHECKING:
 
     from fusee.io.wal.duty_queue import Done, Steps
     from fusee.log.batch import Batch
-    from fusee.log.content import FramePlace, LogContent
+    from fusee.log.content import FramePosition, LogContent
     from fusee.log.device import Device, Submitter
     from fusee.log.replica_writer import NewFrame
     from fusee.log.segment import SegmentHeader
-    from fusee.log.segment_writer import Preparation
-    from fusee.log.superblock import Checkpoint, Stored, Superblock
-    from fusee.vr.reconfig.members import Table
+    from fusee.log.segment_writer import SegmentPlan
+    from fusee.log.superblock import Checkpoint, Superblock, SuperblockVersion
+    from fusee.vr.reconfig.members import MemberTable
 
 
-class GroupLog(QueuedLog):
+class ReplicaLog(QueuedLog):
     """Implements `node.group_storage.GroupStorage`. Made by
-    `fusee.io.wal.replica_open.open_member`."""
+    `fusee.io.wal.replica_open.open_replica_log`."""
 
     def __init__(
         self,
         device: Device,
         submitter: Submitter,
-        writer: MemberWriter,
-        stored: Stored,
+        writer: ReplicaWriter,
+        stored: SuperblockVersion,
         content: LogContent,
         headers: Sequence[SegmentHeader],
     ) -> None:
@@ -92,10 +92,14 @@ class GroupLog(QueuedLog):
         """Return what can be read of what a member asked for (H-3)."""
         lookup = self._lookup()
         if asked.after is None:
-            found = ((wanted, lookup.batch_now(wanted.op)) for wanted in asked.wanted)
-            return fitting(batch for wanted, batch in found if batch and batch.hash == wanted.hash)
+            found = ((wanted, lookup.batch_if_available(wanted.op)) for wanted in asked.wanted)
+            return fit_in_message(
+                batch for wanted, batch in found if batch and batch.hash == wanted.hash
+            )
         after = asked.after
-        batches = fitting(lookup.batch_now(op) for op in range(after.op + 1, asked.until_op + 1))
+        batches = fit_in_message(
+            lookup.batch_if_available(op) for op in range(after.op + 1, asked.until_op + 1)
+        )
         # The first one says what it follows; that one itself may have rotted for good (H-5).
         return batches if batches and batches[0].prev == after.hash else []
 
@@ -108,7 +112,7 @@ class GroupLog(QueuedLog):
         found: list[Batch] = []
         size_bytes = 0
         for op in range(from_op, min(until_op, self.head.op) + 1):
-            batch = lookup.batch_now(op)
+            batch = lookup.batch_if_available(op)
             if batch is None:
                 break
             size_bytes += len(batch.data)
@@ -120,10 +124,10 @@ class GroupLog(QueuedLog):
     def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
         """Read some of what no checkpoint of this member holds; see `GroupStorage`."""
         held_op = max(self._content.log.base.op, self.superblock.checkpoint.op)
-        return look_through(self._lookup, self._content.log, max(from_op, held_op + 1))
+        return scrub_piece(self._lookup, self._content.log, max(from_op, held_op + 1))
 
-    def _lookup(self) -> Lookup:
-        return Lookup(self._device.read, self._headers, self._content.log)
+    def _lookup(self) -> BatchReader:
+        return BatchReader(self._device.read, self._headers, self._content.log)
 
     # ------------------------------------------------------------ the normal case
 
@@ -150,7 +154,7 @@ class GroupLog(QueuedLog):
         return True
 
     def _appended(
-        self, batch: BatchId, place: FramePlace, on_done: Done, error: BaseException | None
+        self, batch: BatchId, place: FramePosition, on_done: Done, error: BaseException | None
     ) -> None:
         self._is_writing = False
         if error is not None:
@@ -215,7 +219,7 @@ class GroupLog(QueuedLog):
         content, first = self._content, batches[0]
         assert content.log.head == BatchId(first.op - 1, first.prev), "not the next batch"
         view = self.superblock.log_view
-        places: list[FramePlace] = []
+        places: list[FramePosition] = []
         yield from self._lay([batch_frame(b, content.log_gen, view) for b in batches], places)
         for batch, place in zip(batches, places, strict=True):
             content.log.append(identity_of(batch), place)
@@ -234,7 +238,7 @@ class GroupLog(QueuedLog):
         content = self._content
         if content.log.damaged.get(batch.op) not in (batch.hash, b""):
             return
-        places: list[FramePlace] = []
+        places: list[FramePosition] = []
         frame = batch_frame(batch, content.log_gen, self.superblock.log_view)
         yield from self._lay([frame, self._new_seal()], places)
         content.log.mend(identity_of(batch), places[0])
@@ -257,7 +261,7 @@ class GroupLog(QueuedLog):
             yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view)
             yield from self._begin_anew(duty, duty.checkpoint)
             return
-        note = Note(duty.base, duty.head, duty.start, content.log_gen)
+        note = BracketNote(duty.base, duty.head, duty.start, content.log_gen)
         commit = commit_frame(note, bracket.log_gen, duty.view)
         yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view, commit)
         content.adopt(bracket)
@@ -318,7 +322,7 @@ class GroupLog(QueuedLog):
     ) -> Generator[tuple[str, int, memoryview] | None, None, list[NewFrame]]:
         """Begin a bracket; an older one that was not closed is void."""
         content, writer = self._content, self._writer
-        note = Note(base, self.head, log_gen=content.log_gen)
+        note = BracketNote(base, self.head, log_gen=content.log_gen)
         yield from self._make_room(begin_frame(note, 0, view))
         log_gen = bracket_gen(writer.next_seq)
         content.bracket = bracket = Bracket(log_gen, base, writer.header.number)
@@ -342,14 +346,14 @@ class GroupLog(QueuedLog):
         frames += [batch_frame(batch, bracket.log_gen, view) for batch in batches]
         if commit is not None:
             frames.append(commit)
-        places: list[FramePlace] = []
+        places: list[FramePosition] = []
         yield from self._lay(frames, places)
         for batch, place in zip(batches, places[first:], strict=False):
             bracket.stretch.append(identity_of(batch), place)
 
     # ------------------------------------------------------------ frames and segments
 
-    def _lay(self, frames: list[NewFrame], places: list[FramePlace]) -> Steps:
+    def _lay(self, frames: list[NewFrame], places: list[FramePosition]) -> Steps:
         """Write frames; `places` tells where each of them lies."""
         writer = self._writer
         while (start := len(places)) < len(frames):
@@ -392,7 +396,7 @@ class GroupLog(QueuedLog):
         self._writer.adopt(preparation)
         return True
 
-    def adopt(self, preparation: Preparation, error: BaseException | None = None) -> None:
+    def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
         """Take the segment that `carry_out` made, or learn how that failed.
 
         Without space or a descriptor the log goes on with what it has until it needs more.
@@ -414,7 +418,7 @@ class GroupLog(QueuedLog):
             yield from self._save(msgspec.structs.replace(superblock, segment_max=number))
 
 
-def _in_epoch(superblock: Superblock, table: Table) -> Superblock:
+def _in_epoch(superblock: Superblock, table: MemberTable) -> Superblock:
     """Return the superblock with another table of members."""
     there = {one.incarnation for one in table.members}
     is_member = superblock.incarnation in there

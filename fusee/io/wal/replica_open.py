@@ -26,36 +26,36 @@ from fusee.io.wal.files import (
     save_superblock,
 )
 from fusee.io.wal.rebuild import rebuild_log
-from fusee.io.wal.replica import GroupLog
+from fusee.io.wal.replica import ReplicaLog
 from fusee.io.wal.replica_tail import read_tail
 from fusee.io.wal.reservation import take_back
 from fusee.log.boot import next_boot
 from fusee.log.recovery.log_end import LogEnd
-from fusee.log.recovery.replica_scan import MemberBarred, MemberScan, NeedsRebuild
-from fusee.log.replica_writer import MemberWriter
+from fusee.log.recovery.replica_scan import MemberBarred, NeedsRebuild, ReplicaScan
+from fusee.log.replica_writer import ReplicaWriter
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Checkpoint, Role, Superblock, SuperblockFault, SuperblockRefused
-from fusee.vr.checkpoint.quorum_checkpoints import Checkpoints
-from fusee.vr.reconfig.members import Table, guests_of
-from fusee.vr.state import Limits, ReplicaState, ReplicaStatus, Timing
+from fusee.vr.checkpoint.quorum_checkpoints import CheckpointState
+from fusee.vr.reconfig.members import MemberTable, guests_of
+from fusee.vr.state import Limits, ProtocolTiming, ReplicaState, ReplicaStatus
 from fusee.vr.tail import LogTail
 
 if TYPE_CHECKING:
     from fusee.log.device import Device, Submitter
 
-__all__ = ["MemberBarred", "NobodyHasIt", "OpenedMember", "open_member"]
+__all__ = ["MemberBarred", "NoPeerHasBatch", "OpenedReplicaLog", "open_replica_log"]
 
 _LOST = (SuperblockFault.QUORUM_LOST, SuperblockFault.FORKED, SuperblockFault.OUTDATED)
 
 
-class NobodyHasIt(AcknowledgedDataLost):
+class NoPeerHasBatch(AcknowledgedDataLost):
     """What is damaged cannot be asked for: the group has no other member."""
 
 
-class OpenedMember(msgspec.Struct, frozen=True):
+class OpenedReplicaLog(msgspec.Struct, frozen=True):
     """A member's log that is open, and what opening it found."""
 
-    log: GroupLog
+    log: ReplicaLog
     superblock: Superblock
     tail: LogTail
     """The end of the log. What lies before it is read through `log`."""
@@ -89,12 +89,12 @@ class OpenedMember(msgspec.Struct, frozen=True):
             )
         return tuple(lines)
 
-    def replica_state(self, timing: Timing, limits: Limits) -> ReplicaState:
+    def replica_state(self, timing: ProtocolTiming, limits: Limits) -> ReplicaState:
         """Return the state in which the member's replica begins."""
         superblock, tail = self.superblock, self.tail
         unknown = superblock.unknown
         durable_op = tail.first_not_durable(tail.base.op) - 1
-        table = Table(
+        table = MemberTable(
             superblock.epoch,
             superblock.members,
             superblock.epoch_start,
@@ -125,7 +125,7 @@ class OpenedMember(msgspec.Struct, frozen=True):
             saved_view=superblock.view,
             saved_log_view=superblock.log_view,
             vouch=superblock.vouch,
-            checkpoints=Checkpoints.recovered(superblock.checkpoint, superblock.base.op),
+            checkpoints=CheckpointState.recovered(superblock.checkpoint, superblock.base.op),
             unknown=unknown,
             unknown_op_max=unknown.last_op if unknown else 0,
             tail=tail,
@@ -144,7 +144,7 @@ def _ranges(ops: list[int], count_max: int = 20) -> str:
     return ", ".join(runs[:count_max]) + (" and more" if len(runs) > count_max else "")
 
 
-def open_member(
+def open_replica_log(
     device: Device,
     *,
     submitter: Submitter,
@@ -153,7 +153,7 @@ def open_member(
     reads_ahead: bool = False,
     life: bytes = b"",
     stored: Checkpoint | None = None,
-) -> OpenedMember:
+) -> OpenedReplicaLog:
     """Open the directory of a member; its tail keeps `kept_batches` decided batches in memory.
 
     `stored` is the last mark that the run store in force has come to, if that was asked: the
@@ -172,7 +172,7 @@ def open_member(
     sizes = sizes or SegmentSizes()
     try:
         return _open(device, submitter, sizes, kept_batches, reads_ahead, life, made)
-    except NobodyHasIt:
+    except NoPeerHasBatch:
         raise
     except (AcknowledgedDataLost, SuperblockRefused) as lost:
         if isinstance(lost, SuperblockRefused) and lost.fault not in _LOST:
@@ -191,7 +191,7 @@ def _open(
     reads_ahead: bool,
     life: bytes,
     made: Checkpoint,
-) -> OpenedMember:
+) -> OpenedReplicaLog:
     loaded = load_superblock(device)
     if loaded is None:
         raise MemberBarred(
@@ -222,7 +222,7 @@ def _open(
     spares = load_spares(device, msgspec.structs.replace(booted, base=stored.superblock.base))
     take_back(device)  # A crash may have come between that and the format (L-1).
     stored = save_superblock(device, booted, stored)
-    writer = MemberWriter(
+    writer = ReplicaWriter(
         end,
         scan.current,
         prepared=scan.prepared,
@@ -232,21 +232,21 @@ def _open(
         first_seq=booted.seq_floor,
     )
     writer.is_sealed = scan.is_sealed
-    log = GroupLog(device, submitter, writer, stored, scan.content, scan.headers)
+    log = ReplicaLog(device, submitter, writer, stored, scan.content, scan.headers)
     if not end.is_certain:
         # The doubt is in the superblock (S-11). What it is about must not be found again once a
         # later view has resolved it, nor lie in front of what the log has instead (S-13).
         log.submit_seal(_covered)
-    return OpenedMember(
+    return OpenedReplicaLog(
         log, booted, tail, scan.commit_op, booted.ts_us, end, tuple(repaired), rebuilt_for
     )
 
 
 def _scan(
     device: Device, superblock: Superblock, *, reads_ahead: bool
-) -> tuple[MemberScan, LogEnd]:
+) -> tuple[ReplicaScan, LogEnd]:
     with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
-        scan = MemberScan(reader.read, device.files(), superblock)
+        scan = ReplicaScan(reader.read, device.files(), superblock)
         return scan, scan.run()
 
 
@@ -269,19 +269,19 @@ def _covered(_: BaseException | None) -> None:
     """A failure has stopped the log, as its next duty will say."""
 
 
-def _check_alone(device: Device, scan: MemberScan, end: LogEnd, superblock: Superblock) -> None:
+def _check_alone(device: Device, scan: ReplicaScan, end: LogEnd, superblock: Superblock) -> None:
     """A group of one has nobody to ask, and reads its log as an engine that is alone (S-10).
 
     Damage is a refusal, and a doubt ends the log once it was looked at twice.
     """
     damaged = sorted(scan.content.log.damaged)
     if damaged:
-        raise NobodyHasIt(
+        raise NoPeerHasBatch(
             f"op {damaged[0]}: the batch is damaged, and this group has one replica: nobody else"
             " has it. Nothing was opened or changed. Restore this directory from a backup.",
             [f"op {op}" for op in damaged],
         )
-    if not end.is_certain and MemberScan(device.read, device.files(), superblock).run() != end:
+    if not end.is_certain and ReplicaScan(device.read, device.files(), superblock).run() != end:
         raise DirectoryRefused(
             f"{end.place}: the disk returned other bytes when it was read again. Nothing was"
             " changed. Check the disk, its connection and the memory of this machine, then open"

@@ -6,18 +6,18 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import STOP_STEPS_BYTES
-from fusee.log.lookup import Lookup
+from fusee.log.lookup import BatchReader
 from fusee.log.superblock import BatchId
-from fusee.vr.messages import Place
+from fusee.vr.messages import BodyState
 from fusee.vr.tail import Entry, LogTail, entry_of
 
 if TYPE_CHECKING:
-    from fusee.log.content import Stretch
-    from fusee.log.recovery.read_window import Read
-    from fusee.log.recovery.replica_scan import MemberScan
+    from fusee.log.content import BatchRange
+    from fusee.log.recovery.read_window import ReadFunction
+    from fusee.log.recovery.replica_scan import ReplicaScan
 
 
-def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
+def read_tail(read: ReadFunction, scan: ReplicaScan, kept_batches: int) -> LogTail:
     """Return the end of the log: what is undecided, and as much before it as is kept.
 
     It begins before the first damaged batch, for nobody else remembers what is to be repaired;
@@ -25,7 +25,7 @@ def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
     """
     log = scan.content.log
     headers = {header.number: header for header in scan.headers}
-    lookup = Lookup(read, headers, log)
+    lookup = BatchReader(read, headers, log)
     kept_op = _first_kept(log, scan.commit_op, kept_batches)
     first_op = min([kept_op, *log.damaged])
     checkpoint = scan.superblock.checkpoint.at
@@ -35,12 +35,12 @@ def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
     for op in range(first_op, log.head.op + 1):
         damaged = log.damaged.get(op)
         if damaged is not None:
-            tail.append(Entry(op, damaged, tail.head.hash, Place.DAMAGED, None))
+            tail.append(Entry(op, damaged, tail.head.hash, BodyState.DAMAGED, None))
             continue
         batch = lookup.batch(op)
         if batch is None:
             raise _changed(op)
-        entry = entry_of(batch, Place.DURABLE)
+        entry = entry_of(batch, BodyState.DURABLE)
         if op < kept_op:
             entry.batch, entry.size_bytes = None, 0
         tail.append(entry)
@@ -48,7 +48,7 @@ def read_tail(read: Read, scan: MemberScan, kept_batches: int) -> LogTail:
     return tail
 
 
-def _first_kept(log: Stretch, commit_op: int, kept_batches: int) -> int:
+def _first_kept(log: BatchRange, commit_op: int, kept_batches: int) -> int:
     """Return the first op whose body stays in memory: all that is undecided, and some more."""
     op = commit_op + 1
     left_bytes = STOP_STEPS_BYTES
@@ -61,7 +61,7 @@ def _first_kept(log: Stretch, commit_op: int, kept_batches: int) -> int:
     return op
 
 
-def _id_at(lookup: Lookup, log: Stretch, op: int) -> BatchId:
+def _id_at(lookup: BatchReader, log: BatchRange, op: int) -> BatchId:
     if op == log.base.op:
         return log.base
     batch, following = lookup.batch(op), lookup.batch(op + 1)

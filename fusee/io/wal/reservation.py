@@ -20,13 +20,13 @@ import msgspec
 from fusee.base.checksum import HASH_SIZE, hash128
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
-from fusee.io.wal.bootstrap import Founded, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import FILE as SUPERBLOCK
 
 if TYPE_CHECKING:
     from fusee.log.device import Device
-    from fusee.log.superblock import Member, Stored
+    from fusee.log.superblock import Member, SuperblockVersion
 
 FILE = "reserved"
 
@@ -85,8 +85,8 @@ def take_back(device: Device) -> None:
 
 
 def found_member(
-    device: Device, reservation: Reservation, founded: Founded, members: tuple[Member, ...]
-) -> Stored:
+    device: Device, reservation: Reservation, founded: BootstrapPoint, members: tuple[Member, ...]
+) -> SuperblockVersion:
     """Make a reserved directory a member of its group, durably. Raises `DirectoryRefused`.
 
     `members` have this directory in its slot; see `fusee.io.wal.bootstrap`.

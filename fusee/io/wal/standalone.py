@@ -26,15 +26,15 @@ from fusee.io.wal.files import (
     retire_segment,
     save_superblock,
 )
-from fusee.io.wal.log_base import OpenLog
-from fusee.io.wal.recovery_report import Recovered
+from fusee.io.wal.log_base import WriteAheadLog
+from fusee.io.wal.recovery_report import RecoveryReport
 from fusee.log.boot import next_boot
 from fusee.log.device import NotBegun
 from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
 from fusee.log.index import read_batches
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import SegmentSizes, segment_name
-from fusee.log.standalone_writer import LogWriter, writer_behind
+from fusee.log.standalone_writer import LogWriter, writer_after_scan
 from fusee.log.superblock import Checkpoint
 
 if TYPE_CHECKING:
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
 
     from fusee.log.batch import Batch
     from fusee.log.device import Device, Submitter
-    from fusee.log.segment_writer import Preparation
-    from fusee.log.superblock import LogBase, Stored, Superblock
+    from fusee.log.segment_writer import SegmentPlan
+    from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
 
     Done = Callable[[BaseException | None], None]
     _Held = tuple[Batch, int, Done]
@@ -55,7 +55,7 @@ class LogTrimmed(LookupError):
     """The batch asked for lies before the log's base."""
 
 
-class FileLog(OpenLog[LogWriter]):
+class StandaloneLog(WriteAheadLog[LogWriter]):
     """The open log of one directory. Made by `open`."""
 
     def __init__(
@@ -63,7 +63,7 @@ class FileLog(OpenLog[LogWriter]):
         device: Device,
         submitter: Submitter,
         writer: LogWriter,
-        stored: Stored,
+        stored: SuperblockVersion,
         kept_bytes: int,
     ) -> None:
         super().__init__(device, submitter, writer, stored)
@@ -85,7 +85,7 @@ class FileLog(OpenLog[LogWriter]):
         sizes: SegmentSizes | None = None,
         reads_ahead: bool = False,
         resumes: bool = False,
-    ) -> Recovered:
+    ) -> RecoveryReport:
         """Open the directory, handing every batch to `on_batch` in order of op.
 
         With `resumes` only those from where the run store was last known to have the rest.
@@ -120,9 +120,9 @@ class FileLog(OpenLog[LogWriter]):
         unread = range(booted.base.segment, known.base.segment)
         found = [header_of(device, segment_name(number), booted) for number in unread]
         earlier = tuple(header for header in found if header is not None)
-        writer = writer_behind(scan, spares, booted, sizes, earlier)
+        writer = writer_after_scan(scan, spares, booted, sizes, earlier)
         log = cls(device, submitter, writer, stored, sizes.kept_bytes)
-        return Recovered(log, booted, end, booted.ts_us, tuple(repaired), is_new)
+        return RecoveryReport(log, booted, end, booted.ts_us, tuple(repaired), is_new)
 
     # ------------------------------------------------------------ state
 
@@ -175,7 +175,7 @@ class FileLog(OpenLog[LogWriter]):
             if writer.is_preparing or not self._is_next_made():
                 self._held = held
                 return
-            if writer.leaves_doubt:
+            if writer.would_skip_uncertain_frame:
                 self.submit_seal(durable_op, partial(self._covered, held))
                 return
             writer.roll()
@@ -267,7 +267,7 @@ class FileLog(OpenLog[LogWriter]):
 
     # ------------------------------------------------------------ segments
 
-    def adopt(self, preparation: Preparation, error: BaseException | None = None) -> None:
+    def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
         """Take the segment that `carry_out` made, or learn how that failed.
 
         Without space nothing was written, so the log goes on with what it has; a batch that
@@ -290,7 +290,7 @@ class FileLog(OpenLog[LogWriter]):
         else:
             self.submit(*held)
 
-    def _note_segment(self, preparation: Preparation) -> BaseException | None:
+    def _note_segment(self, preparation: SegmentPlan) -> BaseException | None:
         """Enter a segment in the superblock before its first frame; return why that failed.
 
         A segment file that is deleted later is missed at open by this entry.

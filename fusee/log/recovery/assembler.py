@@ -23,16 +23,16 @@ from fusee.log.superblock import BatchId, LogBase
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
-    from fusee.log.bracket import Note
-    from fusee.log.content import FramePlace, Stretch
+    from fusee.log.bracket import BracketNote
+    from fusee.log.content import BatchRange, FramePosition
     from fusee.log.frame import Envelope
 
 
-class Unclear(Exception):
+class InconsistentLog(Exception):
     """The frames do not form a consistent log: too much is damaged to infer from the rest."""
 
 
-class Assembly:
+class LogAssembler:
     """The log and the open bracket that result from the frames read so far."""
 
     def __init__(self, base: LogBase) -> None:
@@ -55,13 +55,16 @@ class Assembly:
         """Record that at least one unidentified frame is missing before the next one."""
         self.may_miss_batch = self._may_miss_staged = True
 
-    def take(self, envelope: Envelope, unit: bytes, body: bytes | None, place: FramePlace) -> None:
+    def take(
+        self, envelope: Envelope, unit: bytes, body: bytes | None, place: FramePosition
+    ) -> None:
         """Add the next frame. `unit` is its first unit, and `body` is None if it is damaged.
 
         The log may start inside the bracket that installed it. Later frames of an older log were
         written before that bracket was complete, and are skipped.
 
-        Raises `Unclear` if the frame does not fit, and `BadBatch` for a batch of a newer format.
+        Raises `InconsistentLog` if the frame does not fit, and `BadBatch` for a batch of a newer
+        format.
         """
         is_batch = envelope.kind == FrameKind.BATCH
         if envelope.log_gen + (is_batch and envelope.log_gen % 2) < self.content.log_gen:
@@ -83,7 +86,7 @@ class Assembly:
                 self._commit(envelope, note)
 
     def _take_batch(
-        self, envelope: Envelope, unit: bytes, body: bytes | None, place: FramePlace
+        self, envelope: Envelope, unit: bytes, body: bytes | None, place: FramePosition
     ) -> None:
         identity = BatchId(envelope.op, envelope.body_hash)
         try:
@@ -140,12 +143,14 @@ class Assembly:
         content = self.content
         if content.bracket is None or content.bracket.log_gen != log_gen:
             if not self._may_miss_staged:
-                raise Unclear("a batch belongs to a log replacement that has no start frame")
+                raise InconsistentLog(
+                    "a batch belongs to a log replacement that has no start frame"
+                )
             self._earlier = self.last_begun
             content.bracket = Bracket(log_gen, base, 0, is_begun=False)
         return content.bracket
 
-    def _commit(self, envelope: Envelope, note: Note) -> None:
+    def _commit(self, envelope: Envelope, note: BracketNote) -> None:
         if envelope.log_gen == self.content.log_gen:
             self._reach(self.content.log, note.head)
             self.content.view, self.content.start = envelope.accept_view, note.start
@@ -154,8 +159,8 @@ class Assembly:
         stretch = bracket.stretch
         if stretch.base != note.base:
             if bracket.is_begun or stretch.base.op != note.base.op + 1:
-                raise Unclear("the two ends of a log replacement name different bases")
-            stretch.miss_first(note.base)
+                raise InconsistentLog("the two ends of a log replacement name different bases")
+            stretch.prepend_damaged(note.base)
         self._reach(stretch, note.head)
         bracket.view, bracket.start = envelope.accept_view, note.start
         if not bracket.is_begun:
@@ -174,7 +179,7 @@ class Assembly:
             return
         bracket = self.last_begun
         if bracket is None or bracket.log_gen + 1 != log_gen:
-            raise Unclear("the log that this frame belongs to cannot be read")
+            raise InconsistentLog("the log that this frame belongs to cannot be read")
         if bracket is content.bracket and head.op >= bracket.stretch.head.op:
             self._reach(bracket.stretch, head)
         self._adopt(bracket)
@@ -183,19 +188,19 @@ class Assembly:
         """Make a bracket's log current. Any batch that the old log lacked comes after its base."""
         log = self.content.log
         if not log.base.op <= bracket.stretch.base.op <= log.head.op:
-            raise Unclear("a log replacement starts after a batch that is not in the log")
+            raise InconsistentLog("a log replacement starts after a batch that is not in the log")
         if bracket is self.content.bracket:
             self.may_miss_batch = self._may_miss_staged
         self.content.adopt(bracket)
         self._earlier = None
 
-    def _reach(self, stretch: Stretch, before: BatchId) -> None:
+    def _reach(self, stretch: BatchRange, before: BatchId) -> None:
         """Extend a log to `before`, the next frame's predecessor. Skipped ops become damaged."""
         is_log = stretch is self.content.log
         if before != stretch.head:
             may_miss = self.may_miss_batch if is_log else self._may_miss_staged
             if not may_miss or before.op <= stretch.head.op:
-                raise Unclear(f"cannot determine which batch followed op {stretch.head.op}")
+                raise InconsistentLog(f"cannot determine which batch followed op {stretch.head.op}")
             stretch.miss(before)
         if is_log:
             self.may_miss_batch = False
@@ -208,4 +213,6 @@ def _prev_in(unit: bytes) -> bytes:
     try:
         return decode_header(unit[ENVELOPE_SIZE : ENVELOPE_SIZE + HEADER_SIZE]).prev
     except BadBatch as bad:
-        raise Unclear(f"cannot identify the predecessor of a damaged batch: {bad}") from None
+        raise InconsistentLog(
+            f"cannot identify the predecessor of a damaged batch: {bad}"
+        ) from None

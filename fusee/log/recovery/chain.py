@@ -28,7 +28,7 @@ from fusee.log.superblock import LogBase, SuperblockFault, SuperblockRefused
 from fusee.log.tags import BLOCK
 
 if TYPE_CHECKING:
-    from fusee.log.recovery.read_window import Window
+    from fusee.log.recovery.read_window import ReadWindow
     from fusee.log.superblock import Superblock
 
 
@@ -80,7 +80,7 @@ class Chain:
             return envelope.local_seq == self.local_seq + 1
         return envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
 
-    def is_disowned_by(self, envelope: Envelope, offset: int) -> bool:
+    def is_contradicted_by(self, envelope: Envelope, offset: int) -> bool:
         """Return whether the next frame on disk is of a later boot and names another predecessor.
 
         That proves that the disk lost a write (S-18). The first frame of a segment is exempt,
@@ -103,7 +103,7 @@ class Chain:
         self.witnessed_op = envelope.durable_op
 
 
-class Frame(msgspec.Struct, frozen=True, gc=False):
+class ChainedFrame(msgspec.Struct, frozen=True, gc=False):
     """A frame that continues the chain; a seal has no batch."""
 
     envelope: Envelope
@@ -111,7 +111,7 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
     size_bytes: int
 
 
-def frame_at(window: Window, offset: int) -> tuple[Envelope, bytes, int] | None:
+def frame_at(window: ReadWindow, offset: int) -> tuple[Envelope, bytes, int] | None:
     """Return the envelope, body and size of the frame at `offset`, or None if it is not intact.
 
     This checks the envelope's hash and the tag of every unit, but not the body's hash.
@@ -136,7 +136,7 @@ def frame_at(window: Window, offset: int) -> tuple[Envelope, bytes, int] | None:
     return envelope, join_body(contents, envelope.body_bytes), size_bytes
 
 
-def next_frame(window: Window, offset: int, chain: Chain) -> Frame | None:
+def next_frame(window: ReadWindow, offset: int, chain: Chain) -> ChainedFrame | None:
     """Return the frame at `offset` if it is intact and continues the chain, else None."""
     found = frame_at(window, offset)
     if found is None:
@@ -154,7 +154,7 @@ def next_frame(window: Window, offset: int, chain: Chain) -> Frame | None:
             return None
     if envelope.accept_view > chain.view_max:
         raise _superblock_regressed(window, offset, envelope, chain)
-    return Frame(envelope, batch, size_bytes)
+    return ChainedFrame(envelope, batch, size_bytes)
 
 
 def _body(envelope: Envelope, body: bytes, chain: Chain) -> Batch | None:
@@ -174,7 +174,7 @@ def _body(envelope: Envelope, body: bytes, chain: Chain) -> Batch | None:
 
 
 def _superblock_regressed(
-    window: Window, offset: int, envelope: Envelope, chain: Chain
+    window: ReadWindow, offset: int, envelope: Envelope, chain: Chain
 ) -> SuperblockRefused:
     """Return the error for a frame of a later view than the superblock has (case 8, S-5).
 
@@ -189,10 +189,12 @@ def _superblock_regressed(
     )
 
 
-class Walk:
+class ChainCursor:
     """A cursor that follows the chain frame by frame, across segments."""
 
-    def __init__(self, chain: Chain, windows: list[Window], offset: int, index: int = 0) -> None:
+    def __init__(
+        self, chain: Chain, windows: list[ReadWindow], offset: int, index: int = 0
+    ) -> None:
         self.chain = chain
         self.windows = windows
         self.index = index
@@ -200,7 +202,7 @@ class Walk:
         """Where the next frame may start, in segment `windows[index]`."""
 
     @property
-    def window(self) -> Window:
+    def window(self) -> ReadWindow:
         """The segment the walk is in."""
         return self.windows[self.index]
 
@@ -216,7 +218,7 @@ class Walk:
             chain.prev_local,
         )
 
-    def peek(self) -> Frame | None:
+    def peek(self) -> ChainedFrame | None:
         """Return the next frame and move to its segment, or return None at the end of the log.
 
         The next segment is tried whatever the current offset holds. After a torn frame here, a
@@ -225,7 +227,7 @@ class Walk:
         frame = next_frame(self.window, self.offset, self.chain)
         if frame is None and self.index + 1 < len(self.windows):
             here = frame_at(self.window, self.offset)
-            if here is not None and self.chain.is_disowned_by(here[0], self.offset):
+            if here is not None and self.chain.is_contradicted_by(here[0], self.offset):
                 return None  # The later boot abandoned the next segment's frames too.
             frame = next_frame(self.windows[self.index + 1], DATA_START, self.chain)
             if frame is not None:
@@ -233,7 +235,7 @@ class Walk:
                 self.offset = DATA_START
         return frame
 
-    def advance(self, frame: Frame) -> None:
+    def advance(self, frame: ChainedFrame) -> None:
         """Step over the frame that `peek` returned."""
         self.chain.accept(frame.envelope, frame.batch)
         self.offset += frame.size_bytes

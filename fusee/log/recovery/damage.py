@@ -26,8 +26,8 @@ from fusee.log.frame import (
     frame_bytes,
     split_units,
 )
-from fusee.log.recovery.log_end import EndClass, Place
-from fusee.log.recovery.read_window import READ_BYTES, Window
+from fusee.log.recovery.log_end import EndClass, LogPosition
+from fusee.log.recovery.read_window import READ_BYTES, ReadWindow
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import BatchId, SuperblockFault, SuperblockRefused
 from fusee.log.tags import (
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from fusee.log.recovery.chain import Chain
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.segment import SegmentHeader
 
 SEARCH_BYTES = FRAME_BYTES_MAX * (1 + WRITES_IN_FLIGHT_MAX)
@@ -56,7 +56,7 @@ NEWER_BATCH = {BatchFault.OTHER_FORMAT, BatchFault.UNKNOWN_KIND, BatchFault.UNKN
 """The faults that mean a batch was written by a newer release, not that it is damaged."""
 
 
-class Finding(msgspec.Struct, frozen=True):
+class DamageFinding(msgspec.Struct, frozen=True):
     """The classification of one position by its own tags, before the search for a witness."""
 
     case: int
@@ -64,7 +64,7 @@ class Finding(msgspec.Struct, frozen=True):
     identity: BatchId | None = None
     envelope: Envelope | None = None
     """The frame's envelope, if it is intact and continues the chain."""
-    disowns_last: bool = False
+    proves_lost_write: bool = False
     """Whether a later boot wrote this frame after a different predecessor (S-18)."""
 
     @property
@@ -76,19 +76,19 @@ class Finding(msgspec.Struct, frozen=True):
 class Evidence(msgspec.Struct, frozen=True):
     """The result of the search for later frames. Any intact envelope sets `is_later_frame`."""
 
-    witness: Place | None
+    witness: LogPosition | None
     is_later_frame: bool
     seq_max: int
-    next_batch: Place | None = None
+    next_batch: LogPosition | None = None
     """The position of the next batch, if found. The damaged frame before it is then a seal."""
 
 
-def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]:
+def end_class(finding: DamageFinding, evidence: Evidence) -> tuple[EndClass, int, str]:
     """Combine a finding and the evidence into the class, case number and reason of the end."""
     if evidence.witness is not None:
         text = f"{finding.reason}; a later frame proves that the batch had been durable"
         return EndClass.FAULTY, 6, text
-    if finding.disowns_last:
+    if finding.proves_lost_write:
         return EndClass.FAULTY, 6, DISOWNED
     may_be_seal = finding.identity is None and not finding.has_older_unit
     if evidence.next_batch is not None and may_be_seal:
@@ -105,39 +105,41 @@ def end_class(finding: Finding, evidence: Evidence) -> tuple[EndClass, int, str]
     return known, finding.case, finding.reason
 
 
-def find_cause(window: Window, offset: int, chain: Chain) -> Finding:
+def find_cause(window: ReadWindow, offset: int, chain: Chain) -> DamageFinding:
     """Classify a position that `next_frame` rejected, by its tags (cases 1 to 5 and 7)."""
     if offset + BLOCK_SIZE > window.size_bytes:
-        return Finding(1, "the segment is full and the next one holds nothing")
+        return DamageFinding(1, "the segment is full and the next one holds nothing")
     block = window.get(offset, BLOCK_SIZE)
     contents, tags = split_units(block)
     first_unit = offset // BLOCK_SIZE * BLOCK_UNITS
     head = UnitTag(tags[0], first_unit, window.file_key)
     expected_seq = _expected_seq(window, chain)
     if head.is_valid and is_older(head.seq, expected_seq):
-        return Finding(1, "never written")
+        return DamageFinding(1, "never written")
     envelope = checked_envelope(contents[0], head, window, offset, chain) if head.is_first else None
     if envelope is not None and not chain.is_continued_by(envelope):
         reason = "a stale frame from an earlier use of the file, or from a boot that crashed"
-        return Finding(7, reason, disowns_last=chain.is_disowned_by(envelope, offset))
+        return DamageFinding(
+            7, reason, proves_lost_write=chain.is_contradicted_by(envelope, offset)
+        )
     if envelope is None:
         if _is_torn(tags, first_unit, window.file_key, expected_seq):
-            return Finding(3, "torn: unreadable header beside a unit that was never written")
-        return Finding(5, "unreadable header, and nothing proves that it was never written")
+            return DamageFinding(3, "torn: unreadable header beside a unit that was never written")
+        return DamageFinding(5, "unreadable header, and nothing proves that it was never written")
     size_bytes = min(frame_bytes(envelope.body_bytes), window.size_bytes - offset)
     contents, tags = split_units(window.get(offset, size_bytes))
     if _is_torn(tags, first_unit, window.file_key, expected_seq):
-        return Finding(2, "torn: a unit of the frame was never written", envelope=envelope)
+        return DamageFinding(2, "torn: a unit of the frame was never written", envelope=envelope)
     if envelope.kind == FrameKind.SEAL:
         # A seal holds no batch, but the link to the next frame is broken.
         reason = "a damaged seal, and nothing proves that no batch followed it"
-        return Finding(5, reason, envelope=envelope)
+        return DamageFinding(5, reason, envelope=envelope)
     _check_newer_batch(contents, envelope, window, offset)
     identity = BatchId(envelope.op, envelope.body_hash)
-    return Finding(4, "completely written, but its content is damaged", identity, envelope)
+    return DamageFinding(4, "completely written, but its content is damaged", identity, envelope)
 
 
-def _expected_seq(window: Window, chain: Chain) -> int:
+def _expected_seq(window: ReadWindow, chain: Chain) -> int:
     return max(chain.local_seq + 1, window.header.first_seq)
 
 
@@ -161,7 +163,7 @@ def _is_torn(tags: list[int], first_unit: int, file_key: int, expected_seq: int)
 
 
 def checked_envelope(
-    content: bytes, tag: UnitTag, window: Window, offset: int, chain: Chain
+    content: bytes, tag: UnitTag, window: ReadWindow, offset: int, chain: Chain
 ) -> Envelope | None:
     """Return the envelope in a first unit, or None if it is damaged.
 
@@ -196,7 +198,7 @@ def checked_envelope(
 
 
 def _check_newer_batch(
-    contents: list[bytes], envelope: Envelope, window: Window, offset: int
+    contents: list[bytes], envelope: Envelope, window: ReadWindow, offset: int
 ) -> None:
     """Raise `DirectoryRefused` for a batch of a newer format, which must not pass for damage."""
     if envelope.kind != FrameKind.BATCH:
@@ -212,14 +214,18 @@ def _check_newer_batch(
 
 
 def find_evidence(
-    read: Read, segments: Iterable[SegmentHeader], offset: int, chain: Chain, own: Place | None
+    read: ReadFunction,
+    segments: Iterable[SegmentHeader],
+    offset: int,
+    chain: Chain,
+    own: LogPosition | None,
 ) -> Evidence:
     """Search forward from `offset` of the first segment for later frames of this log.
 
     `own` is the position of the frame being classified, which cannot be its own witness.
     """
-    witness: Place | None = None
-    next_batch: Place | None = None
+    witness: LogPosition | None = None
+    next_batch: LogPosition | None = None
     is_later_frame = False
     seq_max = chain.local_seq
     for place, envelope in later_envelopes(read, segments, offset, chain):
@@ -238,16 +244,16 @@ def find_evidence(
 
 
 def later_envelopes(
-    read: Read,
+    read: ReadFunction,
     segments: Iterable[SegmentHeader],
     offset: int,
     chain: Chain,
     search_bytes: int = SEARCH_BYTES,
-) -> Iterator[tuple[Place, Envelope]]:
+) -> Iterator[tuple[LogPosition, Envelope]]:
     """Yield the intact envelopes from `offset` on that are newer than the last accepted frame."""
     left_bytes = search_bytes
     for header in segments:
-        window = Window(read, header)
+        window = ReadWindow(read, header)
         expected_seq = _expected_seq(window, chain)
         while offset < header.size_bytes and left_bytes > 0:
             size = min(READ_BYTES, header.size_bytes - offset, left_bytes)
@@ -264,7 +270,7 @@ def later_envelopes(
                 )
                 if envelope is None:
                     continue
-                yield Place(header.number, header.file, offset + start, envelope.op), envelope
+                yield LogPosition(header.number, header.file, offset + start, envelope.op), envelope
             offset += size
             left_bytes -= size
         offset = DATA_START

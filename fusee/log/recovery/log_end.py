@@ -25,7 +25,7 @@ class EndClass(StrEnum):
     """It may or may not have been written and acknowledged."""
 
 
-class Place(msgspec.Struct, frozen=True, gc=False):
+class LogPosition(msgspec.Struct, frozen=True, gc=False):
     """A position in the log, used in error messages and to locate the next write."""
 
     segment: int
@@ -57,13 +57,13 @@ class LogEnd(msgspec.Struct, frozen=True):
     seq_max: int
     write_segment: int
     write_offset: int
-    place: Place
+    place: LogPosition
     end_class: EndClass
     case: int
     reason: str
     identity: BatchId | None = None
     """The identity of the damaged batch, if its header is readable."""
-    witness: Place | None = None
+    witness: LogPosition | None = None
     doubt_op: int = 0
     """For a group member with an uncertain end, the highest op that it can have held (S-20)."""
 

@@ -21,7 +21,7 @@ _NOT_OF_THE_DISK: Final = frozenset(
 )
 
 
-class Read(Protocol):
+class ReadFunction(Protocol):
     """The one call of a device that a scan needs."""
 
     def __call__(self, file: str, offset: int, size: int) -> bytes:
@@ -32,10 +32,12 @@ class Read(Protocol):
         ...
 
 
-class Window:
+class ReadWindow:
     """A buffered piece of one segment, which moves as the scan requests other blocks."""
 
-    def __init__(self, read: Read, header: SegmentHeader, piece_bytes: int = READ_BYTES) -> None:
+    def __init__(
+        self, read: ReadFunction, header: SegmentHeader, piece_bytes: int = READ_BYTES
+    ) -> None:
         self.header = header
         self.file = header.file
         self.file_key = header.file_key
@@ -62,21 +64,21 @@ class Window:
         self._view = memoryview(data)
 
 
-def check_of_disk(error: OSError) -> None:
+def raise_unless_disk_error(error: OSError) -> None:
     """Re-raise a read error that comes from permissions or resource limits, not from the disk."""
     if error.errno in _NOT_OF_THE_DISK:
         raise error
 
 
-def read_blocks(read: Read, file: str, offset: int, size: int) -> bytes:
+def read_blocks(read: ReadFunction, file: str, offset: int, size: int) -> bytes:
     """Read whole blocks, with zeros for those that are unreadable or past the end of the file.
 
-    Raises OSError where the file cannot be opened now; see `check_of_disk`.
+    Raises OSError where the file cannot be opened now; see `raise_unless_disk_error`.
     """
     try:
         return read(file, offset, size).ljust(size, b"\0")
     except OSError as error:
-        check_of_disk(error)
+        raise_unless_disk_error(error)
         if size <= BLOCK_SIZE:
             return bytes(BLOCK_SIZE)
     pieces: list[bytes] = []
@@ -84,6 +86,6 @@ def read_blocks(read: Read, file: str, offset: int, size: int) -> bytes:
         try:
             pieces.append(read(file, start, BLOCK_SIZE).ljust(BLOCK_SIZE, b"\0"))
         except OSError as error:
-            check_of_disk(error)
+            raise_unless_disk_error(error)
             pieces.append(bytes(BLOCK_SIZE))
     return b"".join(pieces)

@@ -16,15 +16,15 @@ from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import BadBatch
 from fusee.log.bracket import begins_write
-from fusee.log.content import FramePlace, Stretch
+from fusee.log.content import BatchRange, FramePosition
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind, frame_bytes
-from fusee.log.recovery.assembler import Assembly, Unclear
+from fusee.log.recovery.assembler import InconsistentLog, LogAssembler
 from fusee.log.recovery.chain import Chain, frame_at
 from fusee.log.recovery.damage import DISOWNED, find_cause, later_envelopes
-from fusee.log.recovery.log_end import EndClass, LogEnd, Place
-from fusee.log.recovery.read_window import Window
+from fusee.log.recovery.log_end import EndClass, LogEnd, LogPosition
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.recovery.standalone_scan import load_headers
-from fusee.log.recovery.uncertain_tail import count_lost, is_given_up, last_op_hidden
+from fusee.log.recovery.uncertain_tail import count_lost, is_abandoned, last_op_hidden
 from fusee.log.segment import DATA_START
 from fusee.log.start_points import enter_segment
 from fusee.log.superblock import BatchId, LogBase
@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.content import LogContent
     from fusee.log.frame import Envelope
-    from fusee.log.recovery.damage import Finding
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.damage import DamageFinding
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
 
-    Later = tuple[Place, Envelope]
+    Later = tuple[LogPosition, Envelope]
 
 
 class MemberBarred(DirectoryRefused):
@@ -57,10 +57,10 @@ class NeedsRebuild(MemberBarred):
         """The position and the kind of the damage, without advice."""
 
 
-class MemberScan:
+class ReplicaScan:
     """One recovery pass over a replica's log. Call `run`, then read the results."""
 
-    def __init__(self, read: Read, files: Iterable[str], superblock: Superblock) -> None:
+    def __init__(self, read: ReadFunction, files: Iterable[str], superblock: Superblock) -> None:
         self._read = read
         self.superblock = superblock
         """After `run`, the superblock with the log view and vouch of the current log (I-3)."""
@@ -70,12 +70,12 @@ class MemberScan:
             if len(superblock.members) == 1:
                 raise
             raise self._needs_rebuild(str(lost).split(". ")[0]) from None
-        self._windows = [Window(read, header) for header in self.headers]
+        self._windows = [ReadWindow(read, header) for header in self.headers]
         self._index = 0
         self._offset = superblock.base.offset
         self._chain = Chain(superblock.base, superblock)
         self._seq_max = 0
-        self._assembly = Assembly(superblock.base)
+        self._assembly = LogAssembler(superblock.base)
         self._known_to = self._index, self._offset, self._chain.local_seq
         """Segment, offset and local_seq up to which no batch of the log can be missing."""
         self._gap_seq = self._gap_op = 0
@@ -126,7 +126,7 @@ class MemberScan:
                 f"{self.current.file}, byte {self._offset}: {bad}. The log was written by a later"
                 " build; open the directory with that one."
             ) from None
-        except Unclear as unclear:
+        except InconsistentLog as unclear:
             place = f"{self.current.file}, byte {self._offset}"
             raise self._needs_rebuild(f"{place}: {unclear}") from None
 
@@ -149,12 +149,12 @@ class MemberScan:
                 self._go_to(index, offset)
                 self._take(*found)
                 return None
-            if found is not None and chain.is_disowned_by(found[0], offset):
-                raise Unclear(DISOWNED)
+            if found is not None and chain.is_contradicted_by(found[0], offset):
+                raise InconsistentLog(DISOWNED)
         chain.op = self.content.log.head.op
         finding, index, offset = self._find_cause()
         envelope, is_torn = finding.envelope, finding.has_older_unit
-        if envelope is not None and is_given_up(envelope, self.superblock):
+        if envelope is not None and is_abandoned(envelope, self.superblock):
             envelope = None
         later = None
         if is_torn or envelope is None:
@@ -179,10 +179,12 @@ class MemberScan:
                 f"case 8: written in view {envelope.accept_view}, but the superblock knows only"
                 f" view {view_max}. The superblock is older than the log"
             )
-        if is_given_up(envelope, superblock):
-            raise Unclear(f"op {envelope.op} was written in an older view than the log view")
+        if is_abandoned(envelope, superblock):
+            raise InconsistentLog(
+                f"op {envelope.op} was written in an older view than the log view"
+            )
         unit = bytes(self._windows[self._index].get(self._offset, BLOCK_SIZE)[:UNIT_CONTENT])
-        place = FramePlace(self.current.number, self._offset, size_bytes)
+        place = FramePosition(self.current.number, self._offset, size_bytes)
         self._assembly.take(envelope, unit, body, place)
         # A repair copy does not show where the head was, and the frame that did may be missing.
         is_clear = not self._assembly.may_miss_batch
@@ -203,17 +205,17 @@ class MemberScan:
     def _go_to(self, index: int, offset: int) -> None:
         """Move to another position, and free the buffers of the segments that are left."""
         for left in range(self._index, index):
-            self._windows[left] = Window(self._read, self.headers[left])
+            self._windows[left] = ReadWindow(self._read, self.headers[left])
         self._index, self._offset = index, offset
 
     # ------------------------------------------------------------ damage
 
-    def _find_cause(self) -> tuple[Finding, int, int]:
+    def _find_cause(self) -> tuple[DamageFinding, int, int]:
         """Classify the position where the chain stops, or else the start of the next segment."""
         windows, index, offset = self._windows, self._index, self._offset
         finding = find_cause(windows[index], offset, self._chain)
-        if finding.disowns_last:
-            raise Unclear(DISOWNED)
+        if finding.proves_lost_write:
+            raise InconsistentLog(DISOWNED)
         if finding.has_older_unit and index + 1 < len(windows):
             # The missing frame may not have fitted here. It would then start the next segment.
             first = find_cause(windows[index + 1], DATA_START, self._chain)
@@ -232,7 +234,7 @@ class MemberScan:
         found = later_envelopes(self._read, self.headers[index:], offset + BLOCK_SIZE, self._chain)
         for place, envelope in found:
             self._seq_max = max(self._seq_max, envelope.local_seq)
-            if is_given_up(envelope, self.superblock):
+            if is_abandoned(envelope, self.superblock):
                 continue
             if first is None:
                 first, first_op = (place, envelope), self._expected_op(envelope)
@@ -254,7 +256,7 @@ class MemberScan:
             return bracket.stretch.head.op
         return None
 
-    def _jump(self, place: Place, envelope: Envelope) -> None:
+    def _jump(self, place: LogPosition, envelope: Envelope) -> None:
         """Continue the scan at a later frame, without checking its link to the previous one."""
         chain = self._chain
         if envelope.kind == FrameKind.BATCH and envelope.log_gen % 2 == 0:
@@ -263,7 +265,7 @@ class MemberScan:
             is_older = envelope.accept_view < self.superblock.log_view
             if is_older and not begins_write(envelope) and envelope.op > settled_op + 2:
                 # It may be left from an interrupted write that a later view dropped.
-                raise Unclear(f"cannot prove that op {envelope.op} belongs to this log")
+                raise InconsistentLog(f"cannot prove that op {envelope.op} belongs to this log")
             # It may be a repair copy of the first lost batch. Only the next frame can tell (S-15).
             segments = self.headers[self._index :]
             lost = count_lost(self._read, segments, self._offset, chain.local_seq, place)
@@ -276,14 +278,16 @@ class MemberScan:
 
     # ------------------------------------------------------------ the end
 
-    def _close(self, finding: Finding, index: int, offset: int) -> LogEnd:
+    def _close(self, finding: DamageFinding, index: int, offset: int) -> LogEnd:
         content, chain = self.content, self._chain
-        self._take_promises()
+        self._reconcile_superblock()
         checkpoint = self.superblock.checkpoint
         content.log.name(checkpoint.at)
         content.log.cover(checkpoint.op)
         if not finding.has_older_unit and self._has_distant_frame(index, offset):
-            raise Unclear("frames follow a damaged region that is too long for the scan to cross")
+            raise InconsistentLog(
+                "frames follow a damaged region that is too long for the scan to cross"
+            )
         found = self.headers[index]
         is_certain = finding.has_older_unit and not self._assembly.may_miss_batch
         is_certain = is_certain and self._gap_op <= content.log.head.op
@@ -291,7 +295,7 @@ class MemberScan:
         if not finding.has_older_unit:
             self._go_to(index, offset)  # The next write overwrites the uncertain frame.
         if content.log.head.op < checkpoint.op and not is_certain:
-            self._begin_behind(checkpoint.at)
+            self._restart_after(checkpoint.at)
         head = content.log.head
         end = LogEnd(
             op=head.op,
@@ -305,7 +309,7 @@ class MemberScan:
             seq_max=self._seq_max,
             write_segment=self.current.number,
             write_offset=self._offset,
-            place=Place(found.number, found.file, offset, head.op + 1),
+            place=LogPosition(found.number, found.file, offset, head.op + 1),
             end_class=EndClass.TORN if is_certain else EndClass.UNKNOWN,
             case=finding.case,
             reason=finding.reason,
@@ -319,14 +323,14 @@ class MemberScan:
         segments = self.headers[index:]
         all_bytes = sum(header.size_bytes for header in segments)
         found = later_envelopes(self._read, segments, offset + BLOCK_SIZE, self._chain, all_bytes)
-        return any(not is_given_up(envelope, self.superblock) for _, envelope in found)
+        return any(not is_abandoned(envelope, self.superblock) for _, envelope in found)
 
     def _last_op_hidden(self) -> int:
         index, offset, local_seq = self._known_to
         head_op = self.content.log.head.op
         return last_op_hidden(self._read, self.headers[index:], offset, local_seq, head_op)
 
-    def _begin_behind(self, checkpoint: BatchId) -> None:
+    def _restart_after(self, checkpoint: BatchId) -> None:
         """Restart the log, empty, at the current position.
 
         The checkpoint covers the unreadable part.
@@ -341,10 +345,10 @@ class MemberScan:
             chain.prev_local,
             content.log_gen,
         )
-        content.log, content.starts = Stretch(checkpoint), []
+        content.log, content.starts = BatchRange(checkpoint), []
         self.superblock = msgspec.structs.replace(self.superblock, base=base)
 
-    def _take_promises(self) -> None:
+    def _reconcile_superblock(self) -> None:
         """Make the superblock's log view and vouch match the log that the scan found (I-3)."""
         content, superblock = self.content, self.superblock
         bracket = self._assembly.last_begun
@@ -354,7 +358,7 @@ class MemberScan:
         if content.log_gen == superblock.log_gen:
             return
         if content.view <= superblock.log_view:
-            raise Unclear("the log that the superblock names cannot be read")
+            raise InconsistentLog("the log that the superblock names cannot be read")
         self.superblock = msgspec.structs.replace(
             superblock,
             log_view=content.view,
@@ -364,7 +368,8 @@ class MemberScan:
         )
 
     def _check_vouch(self, end: LogEnd) -> None:
-        """Raise `Unclear` unless the log reaches its vouch and its checkpoint (I-4, C-12)."""
+        """Raise `InconsistentLog` unless the log reaches its vouch and its checkpoint (I-4,
+        C-12)."""
         superblock = self.superblock
         vouch, unknown = superblock.vouch, superblock.unknown
         doubt_op = 0 if unknown is None else unknown.last_op
@@ -372,4 +377,4 @@ class MemberScan:
             doubt_op = max(doubt_op, end.op + 1)
         durable_op = max(vouch.op, superblock.checkpoint.op)
         if durable_op > max(end.op, doubt_op):
-            raise Unclear(f"the log ends at op {end.op}, but op {durable_op} was durable")
+            raise InconsistentLog(f"the log ends at op {end.op}, but op {durable_op} was durable")

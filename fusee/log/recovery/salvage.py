@@ -23,7 +23,7 @@ from fusee.log.bracket import begins_write
 from fusee.log.frame import FrameKind, split_units
 from fusee.log.recovery.chain import Chain, frame_at
 from fusee.log.recovery.damage import NEWER_BATCH, checked_envelope
-from fusee.log.recovery.read_window import Window
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import BatchId
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.frame import Envelope
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
 
@@ -46,7 +46,7 @@ class OldSegment(msgspec.Struct, frozen=True):
     """If False, `header` is a placeholder in which only the number and the size are right."""
 
 
-class Survivor(msgspec.Struct, frozen=True, gc=False):
+class SalvagedBatch(msgspec.Struct, frozen=True, gc=False):
     """An intact batch that salvage has found, and the position of its frame."""
 
     op: int
@@ -60,20 +60,22 @@ class Survivor(msgspec.Struct, frozen=True, gc=False):
     file_key: int
 
 
-class Salvaged(msgspec.Struct, frozen=True):
+class SalvagedLog(msgspec.Struct, frozen=True):
     """What is left of a log."""
 
     head: BatchId
     """The last batch that is known to be in the log, intact or not."""
-    batches: list[Survivor]
+    batches: list[SalvagedBatch]
     """The intact batches of the log, in order of op. The ops between them are damaged."""
-    candidates: list[Survivor]
+    candidates: list[SalvagedBatch]
     """Intact batches at damaged ops. Nothing on this disk proves that they are in the log."""
     doubt_op: int
     """The log cannot have gone beyond this op."""
 
 
-def salvage(read: Read, segments: Sequence[OldSegment], superblock: Superblock) -> Salvaged:
+def salvage(
+    read: ReadFunction, segments: Sequence[OldSegment], superblock: Superblock
+) -> SalvagedLog:
     """Salvage a log from every block of `segments`, which must be all that it can have used.
 
     Raises `MemberBarred` or `SuperblockRefused` if the log contradicts the superblock, and
@@ -86,18 +88,18 @@ def salvage(read: Read, segments: Sequence[OldSegment], superblock: Superblock) 
     anchors = (BatchId(base.op, base.hash), checkpoint.at, superblock.vouch, sweep.sealed)
     hashes = _hashes_of_log(sweep.survivors, anchors, superblock.log_view, base.op)
     head_op = max(hashes)
-    batches: list[Survivor] = []
-    candidates: list[Survivor] = []
+    batches: list[SalvagedBatch] = []
+    candidates: list[SalvagedBatch] = []
     for op, found in sorted(sweep.survivors.items()):
         if op in hashes:
             batches += [one for one in found.values() if one.hash == hashes[op]]
         elif checkpoint.op < op < head_op:
             candidates += found.values()
-    return Salvaged(BatchId(head_op, hashes[head_op]), batches, candidates, sweep.last_op)
+    return SalvagedLog(BatchId(head_op, hashes[head_op]), batches, candidates, sweep.last_op)
 
 
 def _hashes_of_log(
-    survivors: dict[int, dict[bytes, Survivor]],
+    survivors: dict[int, dict[bytes, SalvagedBatch]],
     anchors: Sequence[BatchId],
     log_view: int,
     base_op: int,
@@ -146,17 +148,17 @@ class _Sweep:
         self._chain = Chain(superblock.base, superblock)
         self._previous: Envelope | None = None
         """The last intact frame."""
-        self.survivors: dict[int, dict[bytes, Survivor]] = {}
+        self.survivors: dict[int, dict[bytes, SalvagedBatch]] = {}
         """By op, then by hash."""
         self.sealed = BatchId()
         """The last head that a seal of the superblock's log view has named."""
         self.last_op = superblock.base.op
         """An upper bound of the head, given the blocks read so far (S-22)."""
 
-    def read_segment(self, read: Read, segment: OldSegment) -> None:
+    def read_segment(self, read: ReadFunction, segment: OldSegment) -> None:
         """Collect a segment's intact frames, and count the blocks that may have started others."""
         header, base = segment.header, self._superblock.base
-        window = Window(read, header)
+        window = ReadWindow(read, header)
         offset = base.offset if header.number == base.segment else DATA_START
         is_behind_end = False
         while offset < header.size_bytes:
@@ -174,7 +176,7 @@ class _Sweep:
             offset += BLOCK_SIZE
 
     def _take(
-        self, window: Window, offset: int, unit: bytes, tag: UnitTag, segment: OldSegment
+        self, window: ReadWindow, offset: int, unit: bytes, tag: UnitTag, segment: OldSegment
     ) -> int:
         """Collect the frame at `offset` and return its size, or return 0 if it is not intact."""
         if not tag.is_first or checked_envelope(unit, tag, window, offset, self._chain) is None:
@@ -197,7 +199,7 @@ class _Sweep:
             self._take_head(envelope, previous, f"{window.file}, byte {offset}")
         return size_bytes
 
-    def _take_batch(self, body: bytes, window: Window, offset: int, size_bytes: int) -> None:
+    def _take_batch(self, body: bytes, window: ReadWindow, offset: int, size_bytes: int) -> None:
         try:
             batch = decode_batch(body)
         except BadBatch as bad:
@@ -209,7 +211,7 @@ class _Sweep:
             return
         if batch.group_id == self._superblock.group_id and batch.op > self._superblock.base.op:
             links = batch.op, batch.hash, batch.prev, batch.view, batch.commit_op
-            survivor = Survivor(*links, window.header, offset, size_bytes, window.file_key)
+            survivor = SalvagedBatch(*links, window.header, offset, size_bytes, window.file_key)
             self.survivors.setdefault(batch.op, {})[batch.hash] = survivor
 
     def _take_head(self, envelope: Envelope, previous: Envelope | None, place: str) -> None:
@@ -246,7 +248,9 @@ def _shows_head(envelope: Envelope, previous: Envelope | None) -> bool:
     )
 
 
-def _read_block(window: Window, offset: int, *, has_header: bool) -> tuple[bytes, list[UnitTag]]:
+def _read_block(
+    window: ReadWindow, offset: int, *, has_header: bool
+) -> tuple[bytes, list[UnitTag]]:
     """Return the first unit of a block and its tags, or no tags if they cannot be verified.
 
     A file's key is lost with its header. The tags of a block then verify each other: the window

@@ -21,11 +21,11 @@ import msgspec
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.boot import SEQ_GAP
-from fusee.log.index import LogIndex, Mark, SegmentStart
-from fusee.log.recovery.chain import Chain, Frame, Walk
+from fusee.log.index import IndexEntry, LogIndex, SegmentStart
+from fusee.log.recovery.chain import Chain, ChainCursor, ChainedFrame
 from fusee.log.recovery.damage import Evidence, end_class, find_cause, find_evidence
-from fusee.log.recovery.log_end import EndClass, LogEnd, Place
-from fusee.log.recovery.read_window import Window, check_of_disk, read_blocks
+from fusee.log.recovery.log_end import EndClass, LogEnd, LogPosition
+from fusee.log.recovery.read_window import ReadWindow, raise_unless_disk_error, read_blocks
 from fusee.log.segment import (
     DATA_START,
     HEADER_COPIES,
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from fusee.log.batch import Batch
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.superblock import Superblock
 
 
@@ -51,7 +51,7 @@ class LogScan:
     It also collects the segments and builds an index.
     """
 
-    def __init__(self, read: Read, files: Iterable[str], superblock: Superblock) -> None:
+    def __init__(self, read: ReadFunction, files: Iterable[str], superblock: Superblock) -> None:
         if superblock.is_of_group:
             raise DirectoryRefused(
                 "superblock: this directory belongs to a member of a group. Open it with its"
@@ -61,9 +61,9 @@ class LogScan:
         self._unreadable: list[tuple[str, int]] = []
         self._superblock = superblock
         self._headers = load_headers(read, files, superblock)
-        windows = [Window(self._read, header) for header in self._headers]
+        windows = [ReadWindow(self._read, header) for header in self._headers]
         chain = Chain(superblock.base, superblock)
-        self._walk = Walk(chain, windows, superblock.base.offset)
+        self._walk = ChainCursor(chain, windows, superblock.base.offset)
         self._end: LogEnd | None = None
         self.starts = [SegmentStart(windows[0].header, superblock.base)]
         """Segments that hold frames, in order; the last one is where the log ends."""
@@ -94,7 +94,7 @@ class LogScan:
             if walk.index == len(self.starts):
                 self.starts.append(SegmentStart(walk.window.header, walk.base()))
             if index.is_due(self.starts[-1].header.number, walk.offset):
-                index.add(Mark(walk.base(), walk.chain.boot_count))
+                index.add(IndexEntry(walk.base(), walk.chain.boot_count))
             if frame.batch is not None:
                 self._check_vouch(frame, walk.window, walk.offset)
             walk.advance(frame)
@@ -102,7 +102,7 @@ class LogScan:
                 yield frame.batch
         self._end = self._close(walk)
 
-    def confirm(self, read: Read) -> LogEnd:
+    def confirm(self, read: ReadFunction) -> LogEnd:
         """Return the end of the log. If it is uncertain, read it again before it is overwritten.
 
         A misdirected read, or a block corrupted in transit, looks like damage although the disk
@@ -115,8 +115,8 @@ class LogScan:
         self._device_read = read
         index = self._walk.index
         windows = [*self._walk.windows[:index]]
-        windows += [Window(self._read, header) for header in self._headers[index:]]
-        again = Walk(self._walk.chain, windows, self._walk.offset, index)
+        windows += [ReadWindow(self._read, header) for header in self._headers[index:]]
+        again = ChainCursor(self._walk.chain, windows, self._walk.offset, index)
         if again.peek() is not None:
             found = "a whole batch"
         else:
@@ -135,12 +135,12 @@ class LogScan:
         try:
             return self._device_read(file, offset, size)
         except OSError as error:
-            check_of_disk(error)
+            raise_unless_disk_error(error)
             if size == BLOCK_SIZE:
                 self._unreadable.append((file, offset))
             raise
 
-    def _check_vouch(self, frame: Frame, window: Window, offset: int) -> None:
+    def _check_vouch(self, frame: ChainedFrame, window: ReadWindow, offset: int) -> None:
         """Refuse a batch that differs from the superblock's vouch or checkpoint at its op (I-4)."""
         assert frame.batch is not None
         for known in (self._superblock.vouch, self._superblock.checkpoint):
@@ -150,11 +150,11 @@ class LogScan:
                     " batch than the superblock names. Files of two directories are mixed."
                 )
 
-    def _close(self, walk: Walk) -> LogEnd:
+    def _close(self, walk: ChainCursor) -> LogEnd:
         chain, windows, index, offset = walk.chain, walk.windows, walk.index, walk.offset
         found_index, found_offset = index, offset
         finding = find_cause(windows[index], offset, chain)
-        if finding.has_older_unit and not finding.disowns_last and index + 1 < len(windows):
+        if finding.has_older_unit and not finding.proves_lost_write and index + 1 < len(windows):
             # The missing frame may not have fitted here. It would then start the next segment.
             first = find_cause(windows[index + 1], DATA_START, chain)
             if not first.has_older_unit or (finding.case == 1 and first.case in (2, 3)):
@@ -162,7 +162,7 @@ class LogScan:
         # In case 7 the frame at this very offset is intact, and may be a witness too.
         search_from = offset if finding.case == 7 else offset + BLOCK_SIZE
         found = windows[found_index].header
-        place = Place(found.number, found.file, found_offset, chain.op + 1)
+        place = LogPosition(found.number, found.file, found_offset, chain.op + 1)
         own = None if finding.case == 7 else place
         evidence = find_evidence(self._read, self._headers[index:], search_from, chain, own)
         evidence = self._sound(evidence, found.number)
@@ -221,7 +221,7 @@ class LogScan:
             return evidence
         return msgspec.structs.replace(evidence, next_batch=None)
 
-    def _check_readable(self, place: Place) -> None:
+    def _check_readable(self, place: LogPosition) -> None:
         """Refuse to end the log at a read error, because the block may be readable next time."""
         behind = [where for where in self._unreadable if where >= (place.file, place.offset)]
         if not behind:
@@ -248,7 +248,9 @@ def _acknowledged_data_lost(end: LogEnd) -> AcknowledgedDataLost:
     )
 
 
-def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> list[SegmentHeader]:
+def load_headers(
+    read: ReadFunction, files: Iterable[str], superblock: Superblock
+) -> list[SegmentHeader]:
     """Return the headers of all segments from the log's base on. Raises if one is missing."""
     base = superblock.base.segment
     numbers = sorted(
@@ -272,7 +274,7 @@ def load_headers(read: Read, files: Iterable[str], superblock: Superblock) -> li
     return [_load_header(read, number, superblock) for number in numbers]
 
 
-def load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader | None:
+def load_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader | None:
     """Return the header of a segment, or None if both copies are damaged.
 
     Raises `DirectoryRefused` for a file of another directory or of a newer release.
@@ -283,13 +285,13 @@ def load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeade
         return None
 
 
-def _load_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader:
+def _load_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader:
     header = _read_header(read, number, superblock)
     _check_whole(read, header)
     return header
 
 
-def _read_header(read: Read, number: int, superblock: Superblock) -> SegmentHeader:
+def _read_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader:
     name = segment_name(number)
     blocks: list[bytes | None] = [
         read_blocks(read, name, copy * BLOCK_SIZE, BLOCK_SIZE) for copy in range(HEADER_COPIES)
@@ -316,7 +318,7 @@ def _read_header(read: Read, number: int, superblock: Superblock) -> SegmentHead
     return header
 
 
-def _check_whole(read: Read, header: SegmentHeader) -> None:
+def _check_whole(read: ReadFunction, header: SegmentHeader) -> None:
     """Refuse a segment file that is shorter than its header says.
 
     Otherwise the missing part would read as zeros, with no witness to show that data was lost.
@@ -325,7 +327,7 @@ def _check_whole(read: Read, header: SegmentHeader) -> None:
     try:
         is_whole = len(read(header.file, last, BLOCK_SIZE)) == BLOCK_SIZE
     except OSError as error:
-        check_of_disk(error)
+        raise_unless_disk_error(error)
         return  # The block exists but is unreadable. The scan classifies that.
     if not is_whole:
         raise AcknowledgedDataLost(

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, split_units
-from fusee.log.recovery.read_window import Window
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.segment import DATA_START
 from fusee.log.tags import BLOCK_UNITS, UnitTag, is_older
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from fusee.log.frame import Envelope
-    from fusee.log.recovery.log_end import Place
-    from fusee.log.recovery.read_window import Read
+    from fusee.log.recovery.log_end import LogPosition
+    from fusee.log.recovery.read_window import ReadFunction
     from fusee.log.segment import SegmentHeader
     from fusee.log.superblock import Superblock
 
 
-def is_given_up(envelope: Envelope, superblock: Superblock) -> bool:
+def is_abandoned(envelope: Envelope, superblock: Superblock) -> bool:
     """Return whether a frame is left from an interrupted write that a later view dropped (I-4).
 
     Nothing in such a frame shows that it is past the end of the log, and a view that leaves the log
@@ -41,7 +41,7 @@ def is_given_up(envelope: Envelope, superblock: Superblock) -> bool:
 
 
 def last_op_hidden(
-    read: Read, segments: Iterable[SegmentHeader], offset: int, local_seq: int, head_op: int
+    read: ReadFunction, segments: Iterable[SegmentHeader], offset: int, local_seq: int, head_op: int
 ) -> int:
     """Return the highest op that the log can have held, if it is unreadable from `offset` on.
 
@@ -49,7 +49,7 @@ def last_op_hidden(
     """
     last_op = head_op
     for header in segments:
-        for unit in _beginnings(Window(read, header), offset, local_seq):
+        for unit in _possible_frame_starts(ReadWindow(read, header), offset, local_seq):
             try:
                 envelope = decode_envelope(unit)
             except BadFrame:
@@ -62,20 +62,26 @@ def last_op_hidden(
 
 
 def count_lost(
-    read: Read, segments: Iterable[SegmentHeader], offset: int, local_seq: int, until: Place
+    read: ReadFunction,
+    segments: Iterable[SegmentHeader],
+    offset: int,
+    local_seq: int,
+    until: LogPosition,
 ) -> int:
     """Return how many frames may have started between `offset` of the first segment and `until`."""
     count = 0
     for header in segments:
         if header.number <= until.segment:
             end = until.offset if header.number == until.segment else None
-            count += sum(1 for _ in _beginnings(Window(read, header), offset, local_seq, end))
+            count += sum(
+                1 for _ in _possible_frame_starts(ReadWindow(read, header), offset, local_seq, end)
+            )
         offset = DATA_START
     return count
 
 
-def _beginnings(
-    window: Window, start: int, local_seq: int, end: int | None = None
+def _possible_frame_starts(
+    window: ReadWindow, start: int, local_seq: int, end: int | None = None
 ) -> Iterator[bytes]:
     """Yield the first unit of each block that may start a frame, until a never-written block."""
     expected_seq = max(local_seq + 1, window.header.first_seq)

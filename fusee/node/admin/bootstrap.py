@@ -17,41 +17,41 @@ import msgspec
 from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.net.peers import Peers
-from fusee.io.wal.bootstrap import Founded as GroupFounded
+from fusee.io.wal.bootstrap import BootstrapPoint as GroupFounded
 from fusee.io.wal.bootstrap import found_group, new_learner
 from fusee.io.wal.files import check_blank, format_directory, load_superblock
 from fusee.io.wal.reservation import Reservation, found_member, load_reservation, save_reservation
 from fusee.log.superblock import Checkpoint
 from fusee.wire.admin_messages import (
     Answer,
-    AskStanding,
-    Found,
-    Founded,
-    Learn,
-    No,
-    NoReason,
+    BecomeLearner,
+    CreateGroup,
+    GetStatus,
+    GroupCreated,
     Question,
     Release,
     Released,
+    ReplicaCondition,
+    RequestRefusal,
+    RequestRefusalReason,
     Reserve,
     Reserved,
-    Standing,
-    Status,
+    StatusReply,
 )
-from fusee.wire.hello import TEXT_MAX, Self
+from fusee.wire.hello import TEXT_MAX, LocalIdentity
 from fusee.wire.member_table import has_room, is_table
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.environment import Environment
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.superblock import Superblock
     from fusee.vr.messages import AnyMessage
 
 
-class Naming(msgspec.Struct, frozen=True):
+class ReplicaIdentity(msgspec.Struct, frozen=True):
     """What the application's code says of this replica."""
 
     cluster: str
@@ -63,18 +63,19 @@ class Naming(msgspec.Struct, frozen=True):
     """Where all of them are to be, this one among them."""
 
 
-class BlankNode:
+class UninitializedNode:
     """Answers operators on behalf of a directory that is of no group.
 
     It is empty, or that of an engine that ran alone: the latter can only be slot 0 of a group
-    that keeps its id and begins with its log. Implements `fusee.io.net.admin_connection.Desk`.
+    that keeps its id and begins with its log. Implements
+    `fusee.io.net.admin_connection.RequestHandler`.
     """
 
     def __init__(
         self,
         device: Device,
-        me: Naming,
-        surroundings: Surroundings,
+        me: ReplicaIdentity,
+        surroundings: Environment,
         checkpoint: Callable[[], Checkpoint] = Checkpoint,
     ) -> None:
         """`checkpoint` returns what a group on this log begins with (F-4).
@@ -104,39 +105,49 @@ class BlankNode:
     async def answer(self, question: Question) -> Answer:
         """Answer one question."""
         if self.founded.done():
-            return No(NoReason.NOT_BLANK, f"{self._me.name} joins its group just now")
+            return RequestRefusal(
+                RequestRefusalReason.NOT_BLANK, f"{self._me.name} joins its group just now"
+            )
         try:
             match question:
-                case AskStanding():
+                case GetStatus():
                     return self._standing()
                 case Reserve():
                     return self._reserve(question)
-                case Found() | Learn() if question.format_level > NEWEST_LEVEL:
+                case CreateGroup() | BecomeLearner() if question.format_level > NEWEST_LEVEL:
                     text = f"{self._me.name} does not read format level {question.format_level}"
-                    return No(NoReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it")
-                case Found():
+                    return RequestRefusal(
+                        RequestRefusalReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it"
+                    )
+                case CreateGroup():
                     return self._found(question)
-                case Learn():
+                case BecomeLearner():
                     return self._learn(question)
                 case Release():
                     return self._release(question)
                 case _:
-                    return No(NoReason.NOT_LEADING, f"{self._me.name} belongs to no group yet")
+                    return RequestRefusal(
+                        RequestRefusalReason.NOT_LEADING, f"{self._me.name} belongs to no group yet"
+                    )
         except EngineError as error:  # Nothing was changed.
-            return No(NoReason.FAILED, f"{self._me.name}: {error}"[:TEXT_MAX])
+            return RequestRefusal(
+                RequestRefusalReason.FAILED, f"{self._me.name}: {error}"[:TEXT_MAX]
+            )
         except OSError as error:
             # Nobody knows what the disk holds (S-8): only a new process may look.
             self.founded.set_exception(error)
-            return No(NoReason.FAILED, f"the disk of {self._me.name} failed: {error}")
+            return RequestRefusal(
+                RequestRefusalReason.FAILED, f"the disk of {self._me.name} failed: {error}"
+            )
 
-    def _standing(self) -> Standing:
+    def _standing(self) -> StatusReply:
         me, reserved = self._me, self._reserved
-        standing = Standing(
+        standing = StatusReply(
             cluster=me.cluster,
             name=me.name,
             address=me.address,
             version=me.version,
-            status=Status.BLANK,
+            status=ReplicaCondition.BLANK,
             at_us=self._surroundings.clock.wall_us(),
             named=me.replicas,
             readable_level=NEWEST_LEVEL,
@@ -152,7 +163,7 @@ class BlankNode:
             has_log=self._has_log,
         )
 
-    def _reserve(self, asked: Reserve) -> Reserved | No:
+    def _reserve(self, asked: Reserve) -> Reserved | RequestRefusal:
         """Keep the directory for a slot. The same question again has the same answer (F-1)."""
         reserved = self._reserved
         if reserved is None:
@@ -164,11 +175,13 @@ class BlankNode:
             return self._no_other(reserved)
         return Reserved(reserved.incarnation)
 
-    def _found(self, asked: Found) -> Founded | No:
+    def _found(self, asked: CreateGroup) -> GroupCreated | RequestRefusal:
         """Become a member, if the table has this directory where it was reserved (F-2)."""
         name, reserved = self._me.name, self._reserved
         if reserved is None:
-            return No(NoReason.NOT_RESERVED, f"{name} was not reserved for this group")
+            return RequestRefusal(
+                RequestRefusalReason.NOT_RESERVED, f"{name} was not reserved for this group"
+            )
         if reserved.group_id != asked.group_id:
             return self._no_other(reserved)
         if (
@@ -176,7 +189,10 @@ class BlankNode:
             or reserved.slot >= len(asked.members)
             or asked.members[reserved.slot].incarnation != reserved.incarnation
         ):
-            return No(NoReason.BAD_TABLE, f"the table of members does not have {name} in its slot")
+            return RequestRefusal(
+                RequestRefusalReason.BAD_TABLE,
+                f"the table of members does not have {name} in its slot",
+            )
         if self._has_log:
             founded = found_group(
                 self._device, asked.members, self._checkpoint(), asked.format_level
@@ -187,20 +203,24 @@ class BlankNode:
             )
             found_member(self._device, reserved, founded, asked.members)
         self._end()
-        return Founded(founded.head, founded.shard_count)
+        return GroupCreated(founded.head, founded.shard_count)
 
-    def _learn(self, asked: Learn) -> Founded | No:
+    def _learn(self, asked: BecomeLearner) -> GroupCreated | RequestRefusal:
         """Become a learner of a group that goes on (M-8); it will say when this is a member."""
         name, reserved, own = self._me.name, self._reserved, asked.own
         if reserved is None or self._has_log:
-            return No(NoReason.NOT_RESERVED, f"{name} was not reserved for this group")
+            return RequestRefusal(
+                RequestRefusalReason.NOT_RESERVED, f"{name} was not reserved for this group"
+            )
         if (reserved.group_id, reserved.slot) != (asked.group_id, own.slot):
             return self._no_other(reserved)
         if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
-            return No(NoReason.BAD_TABLE, f"{name} does not fit into the table of members")
+            return RequestRefusal(
+                RequestRefusalReason.BAD_TABLE, f"{name} does not fit into the table of members"
+            )
         if any(one.incarnation == own.incarnation for one in asked.members):
-            return No(
-                NoReason.BAD_TABLE,
+            return RequestRefusal(
+                RequestRefusalReason.BAD_TABLE,
                 f"{name} is in the table of members already. If an init was cut off, fusee cluster"
                 " init finishes it. Else start it on a directory that is quite empty",
             )
@@ -211,7 +231,7 @@ class BlankNode:
         format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
         save_reservation(self._device, None)
         self._end()
-        return Founded()
+        return GroupCreated()
 
     def _end(self) -> None:
         """The directory is of a group."""
@@ -219,7 +239,7 @@ class BlankNode:
         assert loaded is not None, "it was written just now"
         self.founded.set_result(loaded[0].superblock)
 
-    def _release(self, asked: Release) -> Released | No:
+    def _release(self, asked: Release) -> Released | RequestRefusal:
         reserved = self._reserved
         if reserved is not None:
             if reserved.group_id != asked.group_id:
@@ -229,9 +249,9 @@ class BlankNode:
                 self._reserved = None
         return Released()
 
-    def _no_other(self, reserved: Reservation) -> No:
-        return No(
-            NoReason.RESERVED,
+    def _no_other(self, reserved: Reservation) -> RequestRefusal:
+        return RequestRefusal(
+            RequestRefusalReason.RESERVED,
             f"{self._me.name} is reserved for slot {reserved.slot} of group"
             f" {reserved.group_id.hex()}",
         )
@@ -255,8 +275,8 @@ class _NoGroup:
 
 async def await_founding(
     device: Device,
-    me: Naming,
-    surroundings: Surroundings,
+    me: ReplicaIdentity,
+    surroundings: Environment,
     host: str,
     port: int,
     tls: Tls | None = None,
@@ -270,8 +290,8 @@ async def await_founding(
     end, so that the member's own can take its place. Raises OSError where the address cannot be
     had or the disk fails, and `DirectoryRefused`.
     """
-    blank = BlankNode(device, me, surroundings, checkpoint)
-    nobody = Self(me.cluster, 0, bytes(16), me.version)
+    blank = UninitializedNode(device, me, surroundings, checkpoint)
+    nobody = LocalIdentity(me.cluster, 0, bytes(16), me.version)
     peers = Peers(nobody, _NoGroup(), surroundings.random, tls, desk=blank)
     try:
         await peers.listen(host, port)

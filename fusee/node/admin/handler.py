@@ -8,63 +8,63 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.node.admin.reconfig import MemberChanges
+from fusee.node.admin.reconfig import ReconfigRequests
 from fusee.node.admin.request_bridge import RequestBridge
 from fusee.vr import log_selection
 from fusee.wire.admin_messages import (
     Answer,
-    AskHistory,
-    AskStanding,
-    Begun,
+    BecomeLearner,
+    BlockingBatch,
+    CreateGroup,
     Drain,
-    Found,
-    Founded,
+    GetStatus,
+    GetViewHistory,
     GiveUp,
+    GroupCreated,
     Grow,
     HandOver,
-    History,
-    Learn,
     LeaveView,
-    No,
-    NoReason,
-    Opinion,
-    PeerStanding,
+    MemberBatchState,
+    OperationStarted,
+    PeerReport,
     Question,
     RaiseLevel,
     Replace,
+    RequestRefusal,
+    RequestRefusalReason,
     Reserve,
     Reserved,
     RunsRequest,
-    Standing,
-    Undecided,
+    StatusReply,
     ViewBegun,
+    ViewHistoryReply,
 )
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member, Origin
-    from fusee.node.admin.handover import HandoverLine
+    from fusee.node.admin.handover import HandoverBridge
     from fusee.node.group_node import GroupNode
     from fusee.vr.state import ReplicaState
     from fusee.vr.status import PeerStatus
-    from fusee.wire.hello import Self
+    from fusee.wire.hello import LocalIdentity
 
 
-class MemberDesk:
-    """Implements `fusee.io.net.admin_connection.Desk`."""
+class AdminHandler:
+    """Implements `fusee.io.net.admin_connection.RequestHandler`."""
 
-    def __init__(self, me: Self, node: GroupNode, handovers: HandoverLine) -> None:
+    def __init__(self, me: LocalIdentity, node: GroupNode, handovers: HandoverBridge) -> None:
         self.requests = RequestBridge()
         self._me = me
         self._node = node
         self._handovers = handovers
-        self._changes = MemberChanges(me, node)
+        self._changes = ReconfigRequests(me, node)
 
     async def answer(self, question: Question) -> Answer:
         """Answer one question."""
         match question:
-            case AskStanding():
+            case GetStatus():
                 return self._standing()
-            case AskHistory():
+            case GetViewHistory():
                 return self._history()
             case RunsRequest():
                 return await self.requests.answer(question.body)
@@ -82,13 +82,13 @@ class MemberDesk:
                 return self._give_up(question)
             case Reserve() if self._is_founded_as(question.group_id, question.slot):
                 return Reserved(self._me.incarnation)
-            case Found() if question.members == self._members:
-                return Founded(self._node.replica.state.tail.head)
-            case Learn() if question.own == self._me.own:
-                return Founded()
+            case CreateGroup() if question.members == self._members:
+                return GroupCreated(self._node.replica.state.tail.head)
+            case BecomeLearner() if question.own == self._me.own:
+                return GroupCreated()
             case _:
                 text = f"{self._name} belongs to group {self._me.group_id.hex()} already"
-                return No(NoReason.NOT_BLANK, text)
+                return RequestRefusal(RequestRefusalReason.NOT_BLANK, text)
 
     @property
     def _name(self) -> str:
@@ -102,9 +102,9 @@ class MemberDesk:
         """Whether a founding that was cut off had come so far here (F-1)."""
         return (self._me.group_id, self._me.slot) == (group_id, slot)
 
-    def _standing(self) -> Standing:
+    def _standing(self) -> StatusReply:
         me, status = self._me, self._node.watched.status()
-        return Standing(
+        return StatusReply(
             cluster=me.cluster,
             name=self._name,
             address=me.own.address if me.own is not None else "",
@@ -145,7 +145,7 @@ class MemberDesk:
             format_level=status.format_level,
         )
 
-    def _history(self) -> History:
+    def _history(self) -> ViewHistoryReply:
         origin = self._me.origin
         views = [] if origin is None else [_copied(origin, self._me.slot)]
         views += [
@@ -160,64 +160,77 @@ class MemberDesk:
             )
             for one in self._node.watched.history
         ]
-        return History(tuple(views))
+        return ViewHistoryReply(tuple(views))
 
-    async def _hand_over(self, asked: HandOver) -> Begun | No:
+    async def _hand_over(self, asked: HandOver) -> OperationStarted | RequestRefusal:
         refused = self._refused(asked)
         if refused is not None:
             return refused
         if not self._node.watched.status().is_leading:
-            return No(NoReason.NOT_LEADING, f"{self._name} does not lead view {asked.view}")
+            return RequestRefusal(
+                RequestRefusalReason.NOT_LEADING, f"{self._name} does not lead view {asked.view}"
+            )
         if asked.to >= len(self._members) or asked.to == self._me.slot:
-            return No(NoReason.NOT_LEADING, f"slot {asked.to} is no other replica")
+            return RequestRefusal(
+                RequestRefusalReason.NOT_LEADING, f"slot {asked.to} is no other replica"
+            )
         self._node.watched.asked_by = asked.by
         return await self._handovers.begin(asked.to, asked.grace_ms / 1000)
 
-    def _drain(self, asked: Drain) -> Begun | No:
+    def _drain(self, asked: Drain) -> OperationStarted | RequestRefusal:
         if asked.group_id != self._me.group_id:
-            return No(NoReason.OTHER_GROUP, f"{self._name} is not of this group")
+            return RequestRefusal(
+                RequestRefusalReason.OTHER_GROUP, f"{self._name} is not of this group"
+            )
         self._node.watched.is_drained = asked.is_drained
-        return Begun()
+        return OperationStarted()
 
-    def _leave_view(self, asked: LeaveView) -> Begun | No:
+    def _leave_view(self, asked: LeaveView) -> OperationStarted | RequestRefusal:
         refused = self._refused(asked)
         if refused is not None:
             return refused
         if self._node.watched.status().primary == self._me.slot:
-            return No(NoReason.LEADING, f"{self._name} is the primary of view {asked.view} itself")
+            return RequestRefusal(
+                RequestRefusalReason.LEADING,
+                f"{self._name} is the primary of view {asked.view} itself",
+            )
         self._node.watched.asked_by = asked.by
         self._node.leave_view(asked.view)
-        return Begun()
+        return OperationStarted()
 
-    def _give_up(self, asked: GiveUp) -> Begun | No:
+    def _give_up(self, asked: GiveUp) -> OperationStarted | RequestRefusal:
         if asked.group_id != self._me.group_id:
             return self._no_group()
-        if not self._node.replica.give_up(log_selection.Undecided(asked.op, asked.hash)):
-            return No(NoReason.NOT_OPEN, f"{self._name} is in no view change: look again")
+        if not self._node.replica.give_up(log_selection.UndecidedBatch(asked.op, asked.hash)):
+            return RequestRefusal(
+                RequestRefusalReason.NOT_OPEN, f"{self._name} is in no view change: look again"
+            )
         self._node.watched.asked_by = asked.by
         self._node.watched.note_decision()
-        return Begun()
+        return OperationStarted()
 
-    def _no_group(self) -> No:
-        return No(NoReason.OTHER_GROUP, f"{self._name} is not of this group")
+    def _no_group(self) -> RequestRefusal:
+        return RequestRefusal(
+            RequestRefusalReason.OTHER_GROUP, f"{self._name} is not of this group"
+        )
 
-    def _refused(self, asked: HandOver | LeaveView) -> No | None:
+    def _refused(self, asked: HandOver | LeaveView) -> RequestRefusal | None:
         """Refuse what was decided for another group or another view."""
         view = self._node.watched.status().view
         if asked.group_id != self._me.group_id:
             return self._no_group()
         if asked.view != view:
             text = f"{self._name} is in view {view} by now, not in {asked.view}: look again"
-            return No(NoReason.OTHER_VIEW, text)
+            return RequestRefusal(RequestRefusalReason.OTHER_VIEW, text)
         return None
 
 
-def _undecided(state: ReplicaState) -> Undecided | None:
+def _undecided(state: ReplicaState) -> BlockingBatch | None:
     found = state.undecided
     if found is None:
         return None
-    opinions = [Opinion(slot, said) for slot, said in state.opinions.items()]
-    return Undecided(found.op, found.hash, tuple(opinions), state.unknown_op_max)
+    opinions = [MemberBatchState(slot, said) for slot, said in state.opinions.items()]
+    return BlockingBatch(found.op, found.hash, tuple(opinions), state.unknown_op_max)
 
 
 def _copied(origin: Origin, slot: int) -> ViewBegun:
@@ -225,9 +238,9 @@ def _copied(origin: Origin, slot: int) -> ViewBegun:
     return ViewBegun(0, slot, origin.at_us, origin.cause, 0)
 
 
-def _peer(peer: PeerStatus, head_op: int) -> PeerStanding:
+def _peer(peer: PeerStatus, head_op: int) -> PeerReport:
     is_known = peer.has_acked(head_op)
-    return PeerStanding(
+    return PeerReport(
         slot=peer.slot,
         is_connected=peer.is_connected,
         heard_ms=_whole(peer.heard_ms),

@@ -17,20 +17,20 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.base.logging import logger
-from fusee.wire.admin_messages import Begun, CutOff
+from fusee.wire.admin_messages import InterruptedStep, OperationStarted
 
 if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
     from fusee.node.group_node import GroupNode
 
 LOGGER = logger("fusee")
-Tell = Callable[[tuple[CutOff, ...]], None]
+Tell = Callable[[tuple[InterruptedStep, ...]], None]
 """Takes the functions that were cut off; from any thread."""
 OnAsked = Callable[[int, float, Tell], None]
 """Gets who is to lead, how many seconds functions may take to end, and whom to tell."""
 
 
-class HandoverLine:
+class HandoverBridge:
     """Between one node and its engine. One handover of a view is under way at a time."""
 
     def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake) -> None:
@@ -38,7 +38,7 @@ class HandoverLine:
         self._wake_engine = wake_engine
         self._wake_node = wake_node
         self._on_asked: OnAsked = _nothing_runs
-        self._going: dict[int, asyncio.Task[Begun]] = {}
+        self._going: dict[int, asyncio.Task[OperationStarted]] = {}
         """By the view that each is to end; one may outlast that by its grace (HO-5)."""
 
     def listen(self, on_asked: OnAsked) -> None:
@@ -47,7 +47,7 @@ class HandoverLine:
 
     # ------------------------------------------------------------ the node's thread
 
-    async def begin(self, slot: int, grace_s: float) -> Begun:
+    async def begin(self, slot: int, grace_s: float) -> OperationStarted:
         """Hand over, or join the handover that is under way; return once it has begun."""
         going = self._going.get(self._node.replica.state.view) or self._start(slot, grace_s)
         # An operator who hangs up does not end what has begun.
@@ -72,16 +72,18 @@ class HandoverLine:
             going.cancel()
             await asyncio.wait((going,))
 
-    def _start(self, slot: int, grace_s: float) -> asyncio.Task[Begun]:
+    def _start(self, slot: int, grace_s: float) -> asyncio.Task[OperationStarted]:
         view = self._node.replica.state.view
         going = self._going[view] = asyncio.create_task(self._hand_over(view, slot, grace_s))
         going.add_done_callback(lambda _: self._going.pop(view))
         return going
 
-    async def _hand_over(self, view: int, slot: int, grace_s: float) -> Begun:
-        told: asyncio.Future[tuple[CutOff, ...]] = asyncio.get_running_loop().create_future()
+    async def _hand_over(self, view: int, slot: int, grace_s: float) -> OperationStarted:
+        told: asyncio.Future[tuple[InterruptedStep, ...]] = (
+            asyncio.get_running_loop().create_future()
+        )
 
-        def tell(cut_off: tuple[CutOff, ...]) -> None:
+        def tell(cut_off: tuple[InterruptedStep, ...]) -> None:
             self._wake_node(partial(_take, told, cut_off))
 
         self._wake_engine(partial(self._on_asked, slot, grace_s, tell))
@@ -89,13 +91,15 @@ class HandoverLine:
         if self._node.replica.state.view == view:
             self._node.hand_over(slot)
         if told.done():
-            return Begun(told.result())
-        return Begun(
+            return OperationStarted(told.result())
+        return OperationStarted(
             note="its application did not answer in time: functions that run there run again"
         )
 
 
-def _take(told: asyncio.Future[tuple[CutOff, ...]], cut_off: tuple[CutOff, ...]) -> None:
+def _take(
+    told: asyncio.Future[tuple[InterruptedStep, ...]], cut_off: tuple[InterruptedStep, ...]
+) -> None:
     if not told.done():
         told.set_result(cut_off)
 

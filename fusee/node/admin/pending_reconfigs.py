@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from fusee.vr.replica import Replica
 
 
-class MemberWishes:
+class PendingReconfigs:
     """What one node was asked for; the group decides."""
 
     def __init__(self, replica: Replica) -> None:

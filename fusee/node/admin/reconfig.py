@@ -13,15 +13,15 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.vr.announcements import readable_level, slots_unready_for
-from fusee.wire.admin_messages import Grow, No, NoReason, Replaced
+from fusee.wire.admin_messages import Grow, Replaced, RequestRefusal, RequestRefusalReason
 from fusee.wire.member_table import is_table
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member
     from fusee.node.group_node import GroupNode
-    from fusee.vr.reconfig.members import Table
+    from fusee.vr.reconfig.members import MemberTable
     from fusee.wire.admin_messages import RaiseLevel, Replace
-    from fusee.wire.hello import Self
+    from fusee.wire.hello import LocalIdentity
 
 GROWTH = 2
 """So many join at once: one becomes three, and three become five."""
@@ -29,50 +29,57 @@ SILENT_MS = 1_000
 """Whoever says nothing for so long is what the group waits for, however near it was."""
 
 
-class MemberChanges:
+class ReconfigRequests:
     """Carries out what one replica is asked. Lives on the node's thread."""
 
-    def __init__(self, me: Self, node: GroupNode) -> None:
+    def __init__(self, me: LocalIdentity, node: GroupNode) -> None:
         self._me = me
         self._node = node
 
-    async def carry_out(self, asked: Replace | Grow) -> Replaced | No:
+    async def carry_out(self, asked: Replace | Grow) -> Replaced | RequestRefusal:
         """Have the members that are asked for; answer once that is decided, or will not be."""
         name, table = self._name, self._node.replica.state.table
         new = asked.members if isinstance(asked, Grow) else (asked.member,)
         if asked.group_id != self._me.group_id:
-            return No(NoReason.OTHER_GROUP, f"{name} is not of this group")
+            return RequestRefusal(RequestRefusalReason.OTHER_GROUP, f"{name} is not of this group")
         if new and set(new) <= set(table.members):
             return Replaced(table.epoch)
         if asked.epoch != table.epoch:
             text = f"{name} is in epoch {table.epoch} by now, not in {asked.epoch}: look again"
-            return No(NoReason.OTHER_EPOCH, text)
+            return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
         members = _members_after(table, asked)
         if not is_table(members):
             names = " and ".join(one.name for one in new) or "nobody"
-            return No(NoReason.BAD_TABLE, f"{names}: this does not fit into the table of members")
+            return RequestRefusal(
+                RequestRefusalReason.BAD_TABLE,
+                f"{names}: this does not fit into the table of members",
+            )
         if not self._node.watched.is_leading:
-            return No(NoReason.NOT_LEADING, f"{name} does not lead")
+            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} does not lead")
         wish = self._node.replica.state.wish
         if wish is not None and wish.members != members:
-            return No(NoReason.CHANGING, "other members are on their way: wait for them")
+            return RequestRefusal(
+                RequestRefusalReason.CHANGING, "other members are on their way: wait for them"
+            )
         return await self._wait_for(members, asked.epoch, asked.within_ms / 1000)
 
-    async def raise_level(self, asked: RaiseLevel) -> Replaced | No:
+    async def raise_level(self, asked: RaiseLevel) -> Replaced | RequestRefusal:
         """Commit a format level; answer once that is decided, or will not be."""
         name, state, level = self._name, self._node.replica.state, asked.format_level
         table = state.table
         if asked.group_id != self._me.group_id:
-            return No(NoReason.OTHER_GROUP, f"{name} is not of this group")
+            return RequestRefusal(RequestRefusalReason.OTHER_GROUP, f"{name} is not of this group")
         if table.format_level >= level:
             return Replaced(table.epoch)
         if asked.epoch != table.epoch:
             text = f"{name} is in epoch {table.epoch} by now, not in {asked.epoch}: look again"
-            return No(NoReason.OTHER_EPOCH, text)
+            return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
         if not self._node.watched.is_leading:
-            return No(NoReason.NOT_LEADING, f"{name} does not lead")
+            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} does not lead")
         if state.wish is not None and state.wish.members != table.members:
-            return No(NoReason.CHANGING, "other members are on their way: wait for them")
+            return RequestRefusal(
+                RequestRefusalReason.CHANGING, "other members are on their way: wait for them"
+            )
         unready = [
             f"{table.members[slot].name} reads only format level {found}"
             if (found := readable_level(state, slot))
@@ -80,12 +87,12 @@ class MemberChanges:
             for slot in slots_unready_for(state, level)
         ]
         if unready:
-            return No(NoReason.LEVEL_NOT_READ, "; ".join(unready))
+            return RequestRefusal(RequestRefusalReason.LEVEL_NOT_READ, "; ".join(unready))
         return await self._wait_for(table.members, asked.epoch, asked.within_ms / 1000, level)
 
     async def _wait_for(
         self, members: tuple[Member, ...], epoch: int, within_s: float, level: int = 0
-    ) -> Replaced | No:
+    ) -> Replaced | RequestRefusal:
         done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
         def tell(is_done: bool) -> None:
@@ -97,12 +104,15 @@ class MemberChanges:
             async with asyncio.timeout(within_s):
                 is_done = await done
         except TimeoutError:
-            return No(NoReason.NOT_NEAR, self._missing())
+            return RequestRefusal(RequestRefusalReason.NOT_NEAR, self._missing())
         finally:
             self._node.withdraw(members)
         if is_done:
             return Replaced(epoch + 1)
-        return No(NoReason.NOT_LEADING, f"{self._name} leads no more, or nobody waits: look again")
+        return RequestRefusal(
+            RequestRefusalReason.NOT_LEADING,
+            f"{self._name} leads no more, or nobody waits: look again",
+        )
 
     def _missing(self) -> str:
         """Say whom the group still waits for."""
@@ -120,7 +130,7 @@ class MemberChanges:
         return self._me.own.name if self._me.own is not None else f"slot {self._me.slot}"
 
 
-def _members_after(table: Table, asked: Replace | Grow) -> tuple[Member, ...]:
+def _members_after(table: MemberTable, asked: Replace | Grow) -> tuple[Member, ...]:
     """Return the table that is asked for; an empty one for what nobody may ask for."""
     if isinstance(asked, Grow):
         return (*table.members, *asked.members) if len(asked.members) == GROWTH else ()

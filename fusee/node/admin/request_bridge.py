@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any
 
-from fusee.wire.admin_messages import No, NoReason, RunsAnswer
+from fusee.wire.admin_messages import RequestRefusal, RequestRefusalReason, RunsAnswer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -23,10 +23,10 @@ class RequestBridge:
         """Any thread: say which function answers the requests, and on which loop."""
         self._engine = loop, handler
 
-    async def answer(self, body: bytes) -> RunsAnswer | No:
+    async def answer(self, body: bytes) -> RunsAnswer | RequestRefusal:
         """Wait for the engine's answer. An operator who hangs up cancels the engine's call."""
         if self._engine is None or self._engine[0].is_closed():
-            return No(NoReason.NOT_SERVING, "its engine is not open")
+            return RequestRefusal(RequestRefusalReason.NOT_SERVING, "its engine is not open")
         loop, handler = self._engine
         answered = asyncio.run_coroutine_threadsafe(handler(body), loop)
         return RunsAnswer(await asyncio.wrap_future(answered))

@@ -22,20 +22,20 @@ from fusee.client.results import within
 from fusee.client.router import CALL_S
 
 if TYPE_CHECKING:
-    from fusee.runtime.backends.standalone import Opening
-    from fusee.runtime.lifecycle import Life
+    from fusee.runtime.backends.standalone import OpenParameters
+    from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
 LOGGER = logger("fusee")
 
 
-class Founding:
+class PendingOpen:
     """Opens one engine, however long its group takes. Implements `api.requests.Caller`.
 
     A handle that was made meanwhile is good for ever.
     """
 
-    def __init__(self, life: Life, opening: Opening, *, call_s: float = CALL_S) -> None:
+    def __init__(self, life: Runtime, opening: OpenParameters, *, call_s: float = CALL_S) -> None:
         self._life = life
         self._call_s = call_s
         self._opening = opening
@@ -87,7 +87,7 @@ class Founding:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
 
-    async def opened(self) -> Life:
+    async def opened(self) -> Runtime:
         """Return the life of the engine, once there is one.
 
         Raises `NotInitialised` after 30 s, and `EngineStopped` where opening has failed.

@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING
 from fusee.base.clock import FOREVER_NS
 from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.executor.attempt import tell_cut_off
-from fusee.wire.admin_messages import CutOff
+from fusee.wire.admin_messages import InterruptedStep
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.client.local import Client
-    from fusee.engine.commit_log import GroupLog
+    from fusee.client.local import LocalDispatcher
+    from fusee.engine.commit_log import GroupCommitLog
     from fusee.engine.roles import Roles
     from fusee.executor.runner import StepRunner
 
@@ -39,9 +39,9 @@ class Handover:
 
     def __init__(
         self,
-        here: Client,
+        here: LocalDispatcher,
         roles: Roles,
-        log: GroupLog,
+        log: GroupCommitLog,
         runner: StepRunner,
         loop: asyncio.AbstractEventLoop,
         clock: Clock,
@@ -52,7 +52,7 @@ class Handover:
         self._runner = runner
         self._loop = loop
         self._clock = clock
-        self._going: asyncio.Task[tuple[CutOff, ...]] | None = None
+        self._going: asyncio.Task[tuple[InterruptedStep, ...]] | None = None
         self._until_s = 0.0
         """Until then functions may end."""
         self._grace: asyncio.Timeout | None = None
@@ -60,7 +60,10 @@ class Handover:
         self._begun = loop.create_future()
 
     def asked(
-        self, slot: int | None, grace_s: float, answer: Callable[[tuple[CutOff, ...]], object]
+        self,
+        slot: int | None,
+        grace_s: float,
+        answer: Callable[[tuple[InterruptedStep, ...]], object],
     ) -> None:
         """Let another replica lead, with None whoever is the least behind.
 
@@ -94,7 +97,7 @@ class Handover:
         if self._going is not None:
             self._going.cancel()
 
-    def _begin(self, slot: int | None, grace_s: float) -> asyncio.Task[tuple[CutOff, ...]]:
+    def _begin(self, slot: int | None, grace_s: float) -> asyncio.Task[tuple[InterruptedStep, ...]]:
         """Begin to hand over, or join what is under way: a reign ends once.
 
         Whoever gives functions the least time is heard: it may be a process that has to end.
@@ -112,7 +115,7 @@ class Handover:
                 self._grace.reschedule(until_s)
         return self._going
 
-    async def _hand_over(self, slot: int | None, grace_s: float) -> tuple[CutOff, ...]:
+    async def _hand_over(self, slot: int | None, grace_s: float) -> tuple[InterruptedStep, ...]:
         roles, log = self._roles, self._log
         with suppress(TimeoutError):
             async with asyncio.timeout_at(self._until_s) as self._grace:
@@ -127,14 +130,14 @@ class Handover:
             log.hand_over(slot, self._next_has_begun)
         return cut_off
 
-    async def _cut_off(self) -> tuple[CutOff, ...]:
+    async def _cut_off(self) -> tuple[InterruptedStep, ...]:
         """Ask what still runs to stop, and tell of it: it runs again on the next primary."""
         how = "handing over the lead; it runs again on the next primary"
         running = tell_cut_off(self._runner.running, how)
         if running:
             self._runner.cut_off()
             await self._runner.idle(UNWIND_S)
-        return tuple(CutOff(attempt.run.key, attempt.op.name) for attempt in running)
+        return tuple(InterruptedStep(attempt.run.key, attempt.op.name) for attempt in running)
 
     def _next_has_begun(self) -> None:
         if not self._begun.done():

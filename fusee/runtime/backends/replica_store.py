@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import DirectoryRefused
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState
-from fusee.engine.residency.timer_index import Dues
-from fusee.runtime.store_sync.startup import Stored
+from fusee.engine.residency.timer_index import TimerIndex
+from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.checkpoint.export import checkpoint_at
-from fusee.store.checkpoint.transfer import Shelf
-from fusee.store.location import MemoryPlace
+from fusee.store.checkpoint.transfer import CheckpointTransfer
+from fusee.store.location import MemoryLocation
 from fusee.store.validation import create_database, open_database
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from fusee.io.host.wakeup import Wake
     from fusee.log.superblock import Checkpoint, Superblock
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
     from fusee.store.stores import Stores
 
 
@@ -36,7 +36,7 @@ class ReplicaStore:
 
     def __init__(self, stores: Stores, superblock: Superblock, wake: Wake) -> None:
         """Made before the node begins, which may exchange the store at once."""
-        self.shelf = Shelf(stores)
+        self.shelf = CheckpointTransfer(stores)
         self.shelf.on_installed = self._installed
         self.shelf.on_distrusted = self._distrusted
         self.shelf.on_damaged = self._damaged
@@ -65,12 +65,12 @@ class ReplicaStore:
     def _is_alone(self) -> bool:
         return self._began_alone and not self.has_others()
 
-    def open(self) -> Stored:
+    def open(self) -> OpenedStore:
         """Open the store in force. What follows it is read from the group's log.
 
         Raises `DirectoryRefused` where it is needed, cannot be used, and nobody else has one.
         """
-        place: Place = self._stores.place(self._op)
+        place: DatabaseLocation = self._stores.place(self._op)
         is_whole = not place.is_condemned or self._base_op == 0 or self._is_alone
         try:
             database = open_database(place, self._group_id, base_op=self._base_op)
@@ -78,7 +78,7 @@ class ReplicaStore:
             if self._is_alone or refused.__cause__ is not None:
                 raise  # It may be a good one, which cannot be opened now.
             LOGGER.warning("%s. So it is taken from another replica", refused)
-            place, is_whole = MemoryPlace(), False  # Nothing is written before that is here.
+            place, is_whole = MemoryLocation(), False  # Nothing is written before that is here.
             database = create_database(place.connect(), StoreState(self._group_id))
         # One that is built anew needs the log before the checkpoint, which nobody mends (H-5).
         is_anew = not self._replaced and database.state.applied_op < self._checkpoint.op
@@ -87,7 +87,9 @@ class ReplicaStore:
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is founded on a log without its beginning needs this one to begin.
             self.shelf.stand_at(self._checkpoint, self._op)
-        return Stored(database, place, Dues(), partial(self._damaged, self._op), self._op)
+        return OpenedStore(
+            database, place, TimerIndex(), partial(self._damaged, self._op), self._op
+        )
 
     def _damaged(self, store_op: int) -> None:
         """Any thread: damage was met in a store. Others have it whole, and now.
@@ -140,7 +142,7 @@ class ReplicaStore:
         """Whether another store is in force than the one that the engine has."""
         return len(self._installed_ops) > self._replaced
 
-    def exchange(self) -> Stored:
+    def exchange(self) -> OpenedStore:
         """Open the new store. Nobody has the old one open any more."""
         installed_ops = self._installed_ops[self._replaced :]
         *replaced_ops, self._op = self._op, *installed_ops

@@ -26,27 +26,27 @@ from fusee.engine.run_table import DamagedTable
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.host.background import StillWorking, beside
+from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.wal.files import read_superblock
-from fusee.io.wal.replica_open import NobodyHasIt
-from fusee.node.admin.bootstrap import Naming, await_founding
+from fusee.io.wal.replica_open import NoPeerHasBatch
+from fusee.node.admin.bootstrap import ReplicaIdentity, await_founding
 from fusee.node.admin.initial_checkpoint import founding_checkpoint
 from fusee.node.history_file import HistoryFile
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import MemberLog
-from fusee.node.replicated_commit_log import Seat
+from fusee.node.replica_log_driver import ReplicaLogDriver
+from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.standalone import (
     SEAL_SLOW_S,
     Assembly,
     Membership,
-    Opening,
+    OpenParameters,
     RunAfter,
     abandon,
 )
 from fusee.store.stores import StoreFiles
 from fusee.vr.reconfig.members import is_replaced
-from fusee.wire.hello import self_of
+from fusee.wire.hello import local_identity
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -55,16 +55,16 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
     from fusee.engine.projection.fold import StoreState
-    from fusee.io.host.environment import Surroundings
+    from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.superblock import Superblock
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.store_sync.startup import Stored
+    from fusee.runtime.store_sync.startup import OpenedStore
     from fusee.store.stores import Stores
     from fusee.vr.status import NodeStatus
-    from fusee.wire.hello import Self
+    from fusee.wire.hello import LocalIdentity
 
 LOGGER = logger("fusee")
 _NO_BACKUP = (
@@ -76,8 +76,8 @@ _NO_BACKUP = (
 async def assemble_member(
     path: Path,
     cluster: Cluster,
-    surroundings: Surroundings,
-    opening: Opening,
+    surroundings: Environment,
+    opening: OpenParameters,
     clock: Clock,
     wake: Wake,
 ) -> Assembly:
@@ -93,16 +93,18 @@ async def assemble_member(
     path = directory.path  # The application may go to another working directory.
     device: FileDevice | None = None
     thread: NodeThread | None = None
-    space = Space(wake)
+    space = DiskSpace(wake)
     try:
         measure = partial(calibrate, path)
-        calibration = await beside(measure, "fusee-calibration", surroundings.run_aside, wake)
+        calibration = await run_in_background(
+            measure, "fusee-calibration", surroundings.run_aside, wake
+        )
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
         stores = StoreFiles(path)
         superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
         me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
-        open_log = partial(MemberLog, device, surroundings, on_space=space.tell)
+        open_log = partial(ReplicaLogDriver, device, surroundings, on_space=space.tell)
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
@@ -116,14 +118,16 @@ async def assemble_member(
         if isinstance(error, StillWorking):
             raise asyncio.CancelledError from error
         is_refused = isinstance(error, (DirectoryRefused, AcknowledgedDataLost))
-        if is_refused and not isinstance(error, NobodyHasIt):
+        if is_refused and not isinstance(error, NoPeerHasBatch):
             error.add_note(_NO_BACKUP)
         raise
     assembly.directory, assembly.device = directory, device
     return assembly
 
 
-async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: Cluster) -> None:
+async def open_node(
+    thread: NodeThread, store: ReplicaStore, me: LocalIdentity, cluster: Cluster
+) -> None:
     """Let the node read its log, listen, and call the other members."""
     assert me.own is not None, "who is to have no slot is refused before"
     own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
@@ -136,21 +140,21 @@ async def open_node(thread: NodeThread, store: ReplicaStore, me: Self, cluster: 
 
 def take_seat(
     thread: NodeThread,
-    space: Space,
+    space: DiskSpace,
     clock: Clock,
     store: ReplicaStore,
     name: str,
     mark_bytes: int = LOG_KEPT_BYTES // 2,
-) -> MemberAssembly:
+) -> ReplicatedBackend:
     """Return the parts below an engine whose node is open. `name` is the replica's.
 
     Raises `DirectoryRefused`.
     """
     store.has_others = thread.has_others
     stored = store.open()
-    seat = Seat(thread, thread.news, clock)
+    seat = ReplicatedCommitLog(thread, thread.news, clock)
     fold = stored.recovery
-    return MemberAssembly(
+    return ReplicatedBackend(
         seat,
         fold.table,
         SEAL_SLOW_S,
@@ -175,12 +179,12 @@ def take_seat(
 
 
 @dataclass(slots=True, kw_only=True)
-class MemberAssembly(Assembly):
+class ReplicatedBackend(Assembly):
     """The parts below an engine whose node has a thread of its own, with the device and the log."""
 
-    seat: Seat
+    seat: ReplicatedCommitLog
     thread: NodeThread
-    space: Space
+    space: DiskSpace
     store: ReplicaStore
 
     def begin(
@@ -218,7 +222,7 @@ class MemberAssembly(Assembly):
         """Return whether another replica has asked for a checkpoint."""
         return self.store.shelf.is_wanted
 
-    def exchange_store(self) -> Stored:
+    def exchange_store(self) -> OpenedStore:
         """Open the store of another replica."""
         return self.store.exchange()
 
@@ -239,7 +243,7 @@ def _end(thread: NodeThread | None, directory: Directory | None) -> None:
         directory.withhold_release("a write has not returned")
 
 
-class Space:
+class DiskSpace:
     """Whether the disk of the node runs full, told on the engine's loop."""
 
     def __init__(self, wake: Wake) -> None:
@@ -267,16 +271,16 @@ async def await_group(
     device: Device,
     stores: Stores,
     cluster: Cluster,
-    surroundings: Surroundings,
+    surroundings: Environment,
     tls: Tls | None,
-    opening: Opening,
+    opening: OpenParameters,
 ) -> Superblock:
     """Return what the directory says of its group; while it is of none, wait to be founded."""
     superblock = read_superblock(device)
     if superblock is not None and superblock.is_of_group:
         return superblock
     named = tuple(cluster.replicas.values())
-    me = Naming(cluster.name, cluster.me, cluster.replicas[cluster.me], __version__, named)
+    me = ReplicaIdentity(cluster.name, cluster.me, cluster.replicas[cluster.me], __version__, named)
     host, port = cluster.listen or split_address(me.address)
     waiting = partial(_tell_blank, cluster, opening)
     try:
@@ -294,7 +298,7 @@ async def await_group(
         opening.is_blank = False
 
 
-def _tell_blank(cluster: Cluster, opening: Opening) -> None:
+def _tell_blank(cluster: Cluster, opening: OpenParameters) -> None:
     opening.is_blank = True
     if opening.on_blank is not None:
         opening.on_blank()
@@ -321,7 +325,7 @@ def _tell_blank(cluster: Cluster, opening: Opening) -> None:
     )
 
 
-def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
+def checked_self(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
     """Return what this replica says of itself. The committed table wins over the code."""
     own = superblock.own
     if own is None:
@@ -352,4 +356,4 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> Self:
                 said,
             )
     cluster.check_secured({one.name: one.address for one in (*superblock.members, own)})
-    return self_of(superblock, cluster.name, __version__)
+    return local_identity(superblock, cluster.name, __version__)

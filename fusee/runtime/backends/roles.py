@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.base.logging import logger
-from fusee.client.forwarded_handler import Serving
+from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.outcome_forwarder import OutcomeForwarder
-from fusee.client.replicated import GroupClient
+from fusee.client.replicated import ReplicatedDispatcher
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.base.errors import EngineStopped
-    from fusee.client.local import Client
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import Following, Leading
     from fusee.engine.run_index import RunIndex
     from fusee.executor.runner import StepRunner
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 
 
-class Member:
+class RoleController:
     """One engine's part in its group. Lives on the application's loop."""
 
     def __init__(
         self,
-        here: Client,
+        here: LocalDispatcher,
         membership: Membership,
         registry: Registry,
         loop: asyncio.AbstractEventLoop,
@@ -52,7 +52,7 @@ class Member:
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
         """With this store the engine cannot follow; it waits for the next one (C-17)."""
-        serving = Serving(
+        serving = ForwardedRequestHandler(
             here,
             lambda: self.roles.takes_calls,
             registry,
@@ -60,7 +60,9 @@ class Member:
             replica=membership.name,
             accepts_unknown_workflows=accepts_unknown_workflows,
         )
-        self.client = GroupClient(here, self.roles, membership.calls, serving, loop, check_usable)
+        self.client = ReplicatedDispatcher(
+            here, self.roles, membership.calls, serving, loop, check_usable
+        )
         self.handover = Handover(here, self.roles, membership.log, runner, loop, clock)
         self.forwarder = OutcomeForwarder(here.core, self.roles, self.client.forward_outcomes, loop)
         if membership.measure_lag is not None:

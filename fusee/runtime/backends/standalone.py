@@ -28,15 +28,15 @@ from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.submitter import MakeSubmitter, Submitter
-from fusee.io.host.background import StillWorking, beside
+from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.host.environment import thread_aside
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.standalone import FileLog
+from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.superblock import BatchId
 from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
-from fusee.runtime.store_sync.startup import Stored, open_with_store
-from fusee.store.location import FilePlace, MemoryPlace
+from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
+from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
 from fusee.vr.ready import Ready
 from fusee.vr.restart import on_recovered, on_view_persisted
@@ -45,12 +45,12 @@ from fusee.vr.state import ReplicaState, ReplicaStatus
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
-    from fusee.engine.commit_log import GroupLog
+    from fusee.engine.commit_log import GroupCommitLog
     from fusee.engine.projection.fold import StoreState
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_table import RunTable
     from fusee.executor.lag_admission import MeasureLag
-    from fusee.io.host.environment import Aside
+    from fusee.io.host.environment import BackgroundJob
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
@@ -58,8 +58,8 @@ if TYPE_CHECKING:
     from fusee.node.admin.request_bridge import RequestBridge
     from fusee.runtime.backends.engine_node import EngineNode
     from fusee.runtime.cluster import Cluster
-    from fusee.store.applier import Keeper
-    from fusee.store.location import Place
+    from fusee.store.applier import BatchApplier
+    from fusee.store.location import DatabaseLocation
     from fusee.vr.status import NodeStatus
     from fusee.wire.calls import CallTransport
 
@@ -67,7 +67,7 @@ Wake = Callable[[Callable[[], None]], object]
 """Runs a function on the owner's loop, from any thread."""
 Assemble = Callable[["Clock", Wake], "Assembly | Awaitable[Assembly]"]
 """How an engine gets what lies below its core."""
-RunAside = Callable[[Callable[[], None], str], "Aside"]
+RunAside = Callable[[Callable[[], None], str], "BackgroundJob"]
 """Does work beside the loop."""
 RunAfter = Callable[..., None]
 """Calls a function with its arguments, then lets the engine iterate; see `Pump.run_after`."""
@@ -82,7 +82,7 @@ CLOCK_BEHIND_S = 5.0
 
 
 @dataclass(slots=True)
-class Opening:
+class OpenParameters:
     """How far the opening of an engine has come, for who asks meanwhile, from any thread."""
 
     is_blank: bool = False
@@ -102,7 +102,7 @@ class Opening:
 class Membership:
     """What an engine has that others may lead."""
 
-    log: GroupLog
+    log: GroupCommitLog
     fold: Recovery
     """How it follows that log."""
     calls: CallTransport
@@ -126,12 +126,12 @@ class Assembly:
     table: RunTable
     seal_delay_s: float
     reports: tuple[str, ...]
-    stored: Stored | None = None
+    stored: OpenedStore | None = None
     """The run store; None where a test keeps all runs in memory."""
     directory: Directory | None = None
     device: Device | None = None
     submitter: Submitter | None = None
-    log: FileLog | None = None
+    log: StandaloneLog | None = None
     yield_gil: Callable[[], None] | None = None
     """Lets the thread that writes run; called after each turn while it is busy. None where no
     thread waits for the GIL, or only a node's, which gets it in time (`io.switching`)."""
@@ -170,7 +170,7 @@ class Assembly:
         """Return whether another replica waits for the store to come to a mark."""
         return False
 
-    def exchange_store(self) -> Stored:
+    def exchange_store(self) -> OpenedStore:
         """Open that one. Nobody has the old one open any more."""
         raise AssertionError("an engine that is alone keeps its store")
 
@@ -192,7 +192,7 @@ class Assembly:
         """The log has stopped: nobody knows what the disk holds."""
         _distrust(self.directory, self.device)
 
-    def withhold_for(self, store: Keeper) -> None:
+    def withhold_for(self, store: BatchApplier) -> None:
         """Keep the directory from others if a store that was closed is still written (RS-27)."""
         if store.is_writing and self.directory is not None:
             self.directory.withhold_release("a transaction of its run store has not returned")
@@ -215,8 +215,8 @@ def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
     ready = Ready()
     on_recovered(state, ready)
     on_view_persisted(state)
-    place = MemoryPlace()
-    stored = Stored(open_database(place, group_id, base_op=0), place)
+    place = MemoryLocation()
+    stored = OpenedStore(open_database(place, group_id, base_op=0), place)
     node = LocalNode(state, MemoryLog(stored.index), clock)
     return Assembly(node, stored.recovery.table, SEAL_SLOW_S, (), stored)
 
@@ -236,11 +236,13 @@ async def assemble_directory(
     device: FileDevice | None = None
     assembly: Assembly | None = None
     try:
-        calibration = await beside(lambda: calibrate(path), "fusee-calibration", run_aside, wake)
+        calibration = await run_in_background(
+            lambda: calibrate(path), "fusee-calibration", run_aside, wake
+        )
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         for name in device.remove_unfinished():
             LOGGER.info("%s: removed %s, which a crash left half made", path, name)
-        place = FilePlace(path)
+        place = FileLocation(path)
         assembly = assemble_on(device, directory, clock, wake, place=place, reads_ahead=True)
         assert assembly.log is not None
         # Now, while it may fail without harm: later it would be the first write that fails.
@@ -299,7 +301,7 @@ def assemble_on(
     clock: Clock,
     wake: Wake,
     *,
-    place: Place | None = None,
+    place: DatabaseLocation | None = None,
     sizes: SegmentSizes | None = None,
     make_submitter: MakeSubmitter = Submitter,
     reads_ahead: bool = False,
@@ -311,7 +313,7 @@ def assemble_on(
     """
     submitter = make_submitter(device, wake, clock)
     open_log = functools.partial(
-        FileLog.open,
+        StandaloneLog.open,
         device,
         submitter=submitter,
         now_us=clock.wall_us(),
@@ -319,7 +321,7 @@ def assemble_on(
         sizes=sizes,
         reads_ahead=reads_ahead,
     )
-    recovered, stored = open_with_store(place or MemoryPlace(), open_log)
+    recovered, stored = open_with_store(place or MemoryLocation(), open_log)
     log = recovered.log
     # The newest batch may lie in a segment that was not read.
     ts_us = max(recovered.ts_us, stored.database.state.ts_us)
@@ -355,7 +357,7 @@ def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
     )
 
 
-def _lead_new_view(log: FileLog, ts_us: int) -> ReplicaState:
+def _lead_new_view(log: StandaloneLog, ts_us: int) -> ReplicaState:
     """Return a state that leads the view after the stored one, once that view is on disk.
 
     The same write raises the format level: a standalone engine is the only reader of its log (K-4).

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 
 
-class Slowing:
+class StoreBackpressure:
     """Watches one store, on the engine's loop."""
 
     def __init__(

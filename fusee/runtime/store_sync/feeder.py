@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.client.search import Finding
+from fusee.client.search import SearchService
 from fusee.engine.projection.fold import no_pause
-from fusee.engine.residency.memory_budget import Budget
+from fusee.engine.residency.memory_budget import MemoryBudget
 from fusee.io.host.environment import NeverDone, run_here
-from fusee.store.applier import Keeper
-from fusee.store.scrubber import Scrubbing
+from fusee.store.applier import BatchApplier
+from fusee.store.scrubber import StoreScrubber
 
 if TYPE_CHECKING:
     import asyncio
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.projection.fold import StoreState
-    from fusee.engine.run_state import Run
-    from fusee.io.host.environment import Aside, Surroundings
+    from fusee.engine.run_state import RunState
+    from fusee.io.host.environment import BackgroundJob, Environment
     from fusee.io.host.wakeup import Wake
     from fusee.log.batch import Batch
-    from fusee.runtime.store_sync.backpressure import Slowing
-    from fusee.runtime.store_sync.marks import Marking
-    from fusee.runtime.store_sync.startup import Stored
+    from fusee.runtime.store_sync.backpressure import StoreBackpressure
+    from fusee.runtime.store_sync.marks import MarkScheduler
+    from fusee.runtime.store_sync.startup import OpenedStore
 
 FED_BYTES_MAX = 4 * BATCH_CLOSE_BYTES
 """How much one iteration hands to the store."""
@@ -38,7 +38,7 @@ RUNS_AT_ONCE = 50
 """How many runs one callback looks at; parking one costs 0.1 ms."""
 
 
-class Filing:
+class StoreFeeder:
     """Feeds one store from one engine, on the engine's loop."""
 
     _timer: asyncio.TimerHandle | None = None
@@ -47,29 +47,29 @@ class Filing:
     def __init__(
         self,
         core: Core,
-        stored: Stored,
+        stored: OpenedStore,
         loop: asyncio.AbstractEventLoop,
-        surroundings: Surroundings,
+        surroundings: Environment,
         wake: Wake,
         *,
         memory_bytes: int,
         code: Sequence[tuple[str, str]],
         read: Callable[[OpNumber, int], Sequence[Batch]],
         known_op: Callable[[], int],
-        slowing: Slowing,
+        slowing: StoreBackpressure,
         on_savepoint: Callable[[OpNumber, bytes], object],
         at_mark: Callable[[StoreState], object],
-        marking: Marking,
+        marking: MarkScheduler,
         is_ours: Callable[[], bool],
     ) -> None:
         """`known_op` is the last batch that the run table knows as committed (RS-1).
 
-        `on_savepoint` and `at_mark` are `Keeper`'s, `code` is `Finder`'s.
+        `on_savepoint` and `at_mark` are `BatchApplier`'s, `code` is `Finder`'s.
         A fork is not `is_ours`: it must not write (DR-7).
         """
         self._core, self._is_ours = core, is_ours
         self._run_aside = run_here if stored.is_in_memory else surroundings.run_aside
-        self.store = store = Keeper(
+        self.store = store = BatchApplier(
             stored.database,
             stored.index,
             loop=loop,
@@ -83,19 +83,21 @@ class Filing:
             pause=no_pause if stored.is_in_memory else surroundings.give_way,
             scrub=no_pause if stored.is_in_memory else _scrubbing(stored, surroundings, wake).look,
         )
-        self.finding = Finding(core, store, stored, self._feed_all, self._run_aside, wake, code)
+        self.finding = SearchService(
+            core, store, stored, self._feed_all, self._run_aside, wake, code
+        )
         store.feed(stored.hand_on())
         self._fed_op = stored.recovery.op
         self._loop = loop
         self._read, self._known_op = read, known_op
         self.slowing, self._marking = slowing, marking
-        self.budget = Budget(core, memory_bytes)
+        self.budget = MemoryBudget(core, memory_bytes)
         self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)
         self.park_after_s = surroundings.park_after_s
         """How soon the next pass begins. Whoever has virtual time may have it grow."""
         self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
 
-    def _work(self, work: Callable[[], None], name: str) -> Aside:
+    def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()
 
     def look(self) -> None:
@@ -140,7 +142,7 @@ class Filing:
 
     # ------------------------------------------------------------ passes
 
-    def _recalled(self, run: Run) -> None:
+    def _recalled(self, run: RunState) -> None:
         """A run is in memory again, and will not leave it unless somebody looks."""
         self._follow(run)
         self.budget.recalled(run)
@@ -201,10 +203,12 @@ class Filing:
             self.finding.close()
 
 
-def _scrubbing(stored: Stored, surroundings: Surroundings, wake: Wake) -> Scrubbing:
+def _scrubbing(stored: OpenedStore, surroundings: Environment, wake: Wake) -> StoreScrubber:
     """Return who looks for damage, which the reader makes known as if it had met it (RS-13)."""
 
     def tell(error: Exception) -> None:
         wake(lambda: stored.index.note(error))
 
-    return Scrubbing(stored.database.connection, surroundings.clock, surroundings.give_way, tell)
+    return StoreScrubber(
+        stored.database.connection, surroundings.clock, surroundings.give_way, tell
+    )

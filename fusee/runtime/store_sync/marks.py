@@ -24,7 +24,7 @@ RETRY_S = 1.0
 """A write is in flight, or another replica leads, and marks for all."""
 
 
-class Marking:
+class MarkScheduler:
     """Has the log marked when the time of a closed run is over, or it has grown by so much."""
 
     def __init__(

@@ -17,29 +17,29 @@ from fusee.base.limits import BATCH_CLOSE_BYTES, MIB, SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_table import DamagedTable
 from fusee.store.failures import is_damage
-from fusee.store.location import MemoryPlace
+from fusee.store.location import MemoryLocation
 from fusee.store.reader import Reader
 from fusee.store.validation import doubt, not_now, open_database
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from fusee.engine.residency.timer_index import Dues
-    from fusee.io.wal.recovery_report import Recovered
-    from fusee.io.wal.standalone import FileLog
+    from fusee.engine.residency.timer_index import TimerIndex
+    from fusee.io.wal.recovery_report import RecoveryReport
+    from fusee.io.wal.standalone import StandaloneLog
     from fusee.log.batch import Batch
     from fusee.store.database import Database
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
 
 READ_BYTES = 4 * BATCH_CLOSE_BYTES
 KEPT_BYTES_MAX = 128 * MIB
 """So much of the end of a log is not read twice."""
 
 
-class OpenLog(Protocol):
-    """`FileLog.open` of one directory."""
+class BatchSource(Protocol):
+    """`StandaloneLog.open` of one directory."""
 
-    def __call__(self, *, on_batch: Callable[[Batch], None], resumes: bool) -> Recovered:
+    def __call__(self, *, on_batch: Callable[[Batch], None], resumes: bool) -> RecoveryReport:
         """Hand over every batch, or those from where the store was last known to have the rest."""
         ...
 
@@ -64,7 +64,7 @@ class LogTail:
         while self._bytes > KEPT_BYTES_MAX and not self._keeps_all:
             self._bytes -= len(self._batches.popleft().data)
 
-    def from_op(self, from_op: int, log: FileLog) -> Iterator[Sequence[Batch]]:
+    def from_op(self, from_op: int, log: StandaloneLog) -> Iterator[Sequence[Batch]]:
         """Return all batches from an op on, piece by piece."""
         batches = self._batches
         first_op = batches[0].op if batches else log.head_op + 1
@@ -78,14 +78,14 @@ class LogTail:
                 yield (batch,)
 
 
-class Stored:
+class OpenedStore:
     """A store that is open, and the runs that its engine begins with."""
 
     def __init__(
         self,
         database: Database,
-        place: Place,
-        dues: Dues | None = None,
+        place: DatabaseLocation,
+        dues: TimerIndex | None = None,
         on_damage: Callable[[], object] | None = None,
         store_op: int = 0,
     ) -> None:
@@ -106,7 +106,7 @@ class Stored:
         self.recovery = Recovery(SHARD_COUNT, dues, self.index)
         self._tail: list[Batch] = []
         self.place = place
-        self.is_in_memory = isinstance(place, MemoryPlace)
+        self.is_in_memory = isinstance(place, MemoryLocation)
         """Then reader and writer are one connection, and share a thread."""
 
     def take(self, batches: Sequence[Batch]) -> None:
@@ -126,10 +126,12 @@ class Stored:
         self.database.close()
 
 
-def open_with_store(place: Place, open_log: OpenLog) -> tuple[Recovered, Stored]:
+def open_with_store(
+    place: DatabaseLocation, open_log: BatchSource
+) -> tuple[RecoveryReport, OpenedStore]:
     """Open a log, as much of it as its store lacks, and the store; see `open_stored`."""
 
-    def attempt(*, resumes: bool) -> tuple[Recovered, Stored]:
+    def attempt(*, resumes: bool) -> tuple[RecoveryReport, OpenedStore]:
         tail = LogTail(keeps_all=place.is_empty)
         recovered = open_log(on_batch=tail.keep, resumes=resumes)
         return recovered, open_stored(place, recovered.log, tail)
@@ -140,7 +142,7 @@ def open_with_store(place: Place, open_log: OpenLog) -> tuple[Recovered, Stored]
         return attempt(resumes=False)
 
 
-def open_stored(place: Place, log: FileLog, tail: LogTail) -> Stored:
+def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> OpenedStore:
     """Open the store of a log that is in order, or build it anew from that (RS-6).
 
     Raises `AcknowledgedDataLost` where the store proves that the log has lost its end,
@@ -164,7 +166,7 @@ def open_stored(place: Place, log: FileLog, tail: LogTail) -> Stored:
             database = open_database(place, group_id, base_op=base.op, doubt=why_not)
             if log.begin.op > base.op:
                 raise LogNeeded
-        stored = Stored(database, place)
+        stored = OpenedStore(database, place)
         try:
             for batches in tail.from_op(stored.recovery.op + 1, log):
                 stored.take(batches)
@@ -183,7 +185,7 @@ def open_stored(place: Place, log: FileLog, tail: LogTail) -> Stored:
     return stored
 
 
-def _hash_of(op: int, log: FileLog) -> bytes | None:
+def _hash_of(op: int, log: StandaloneLog) -> bytes | None:
     """Return the hash of a batch as the log has it."""
     if op == log.begin.op:
         return log.begin.hash

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import CodeError, PendingAtContinue
-from fusee.engine.program import Ending
+from fusee.engine.program import RunOutcome
 from fusee.journal.texts import Called
 from fusee.loop.asyncgens import CLOSING
 from fusee.record.failure.recorded import repr_of
@@ -93,7 +93,7 @@ class Unseen:
         self.numbers.remove(number)
 
 
-def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Ending | None:
+def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> RunOutcome | None:
     """Return the hold of code that only a signal could move, though it gets none (CN-7)."""
     if machine.history is not None and machine.history.deliveries:
         return None  # It did go on.
@@ -105,13 +105,13 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> Endi
         f" ctx.continue_as_new(...) at {site}\n  hint: write `return ctx.continue_as_new(...)`;"
         " wait for signals before it, and cancel the tasks that read them if you wait for their end"
     )
-    return Ending(Status.FAILED, b"", Called("waits", what), hold="continuing")
+    return RunOutcome(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
-def ending_of(value: Any, site: str, unseen: Unseen) -> Ending:
+def ending_of(value: Any, site: str, unseen: Unseen) -> RunOutcome:
     """Return how a run ends whose code has made a continuation, at `site`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()
     called = Called("returned", "")
-    return Ending(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)
+    return RunOutcome(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.projection.fold import RunKey
     from fusee.store.database import Database
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
 
 CHUNK_BYTES = 1 * MIB
 _ROW_BYTES = 256
@@ -109,7 +109,7 @@ def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
 class Builder:
     """Makes a database of chunks, which come in order."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: DatabaseLocation) -> None:
         """`place` is empty."""
         self._place = place
         self._database: Database | None = None

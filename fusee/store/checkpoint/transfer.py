@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from fusee.store.database import Database
-    from fusee.store.location import Place
+    from fusee.store.location import DatabaseLocation
     from fusee.store.stores import Stores
 
 T = TypeVar("T")
@@ -50,7 +50,7 @@ class _Snapshot(NamedTuple):
     connection: sqlite3.Connection
 
 
-class Shelf:
+class CheckpointTransfer:
     """Implements `node.store_line.Checkpoints`: one call after the other, on any thread.
 
     Only `come_to_mark`, `stand_at` and `close` may be called beside them. What a full disk has no
@@ -240,7 +240,7 @@ class Shelf:
             self._stores.remove(checkpoint.op)
             return NO_HASH
 
-    def _built(self, place: Place) -> Database:
+    def _built(self, place: DatabaseLocation) -> Database:
         builder = Builder(place)
         for known in self._unless_closed(self._taking):
             self._await_room()

@@ -20,8 +20,8 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
-from fusee.engine.describe import RunRow, RunStatus
-from fusee.engine.list_types import NO_CODE, Found, RunCount
+from fusee.engine.describe import RunListRow, RunStatus
+from fusee.engine.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.record.attributes import AttributeKind, read_attributes
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
@@ -49,7 +49,7 @@ from fusee.store.sqlite_version import MATERIALIZED
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
-    from fusee.engine.list_types import Held, Wanted
+    from fusee.engine.list_types import Held, ListRequest
     from fusee.search.expressions import Condition, Order, Search
 
 RARE_RUNS = 1_000
@@ -108,7 +108,7 @@ class _Start(NamedTuple):
     is_rare: bool
 
 
-class Finder:
+class SearchExecutor:
     """Lists and counts runs."""
 
     def __init__(
@@ -129,7 +129,7 @@ class Finder:
         self._rare_runs = rare_runs
         self._held = Sql("")
 
-    def find(self, wanted: Wanted, held: Held, now_us: int) -> Found:
+    def find(self, wanted: ListRequest, held: Held, now_us: int) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
         if not 1 <= wanted.limit <= PAGE_RUNS_MAX:
             raise BadQuery(f"a list comes in pages of 1 to {PAGE_RUNS_MAX} runs")
@@ -156,9 +156,9 @@ class Finder:
         if len(found) > wanted.limit:
             *_, number, value = found[wanted.limit - 1]
             next_cursor = cursor_text(Cursor(hash_of(search), now_us, number, value, keys.asked))
-        return Found(rows, next_cursor)
+        return RunPage(rows, next_cursor)
 
-    def count(self, wanted: Wanted, held: Held, now_us: int) -> RunCount:
+    def count(self, wanted: ListRequest, held: Held, now_us: int) -> RunCount:
         """Count runs. Raises `BadQuery`."""
         search = parse(wanted.query)
         if search.order is not None:
@@ -234,12 +234,12 @@ class Finder:
         in_order = [start for start, is_in_order in starts if is_in_order]
         return _Start(in_order[0], is_rare=False) if in_order else None
 
-    def _row(self, values: tuple[Any, ...], held: Held) -> RunRow:
+    def _row(self, values: tuple[Any, ...], held: Held) -> RunListRow:
         *columns, checksum = values
         row = StoredRow(*columns)
         check_row(row, checksum)
         lacks_code = self._code is not None and (row.workflow, row.version) not in self._code
-        return RunRow(
+        return RunListRow(
             row.id,
             row.ordinal,
             row.workflow,

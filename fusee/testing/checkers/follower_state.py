@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION
 from fusee.testing.checkers.rebuilt_state import compare
 
@@ -47,7 +47,7 @@ def _left_over(core: Core) -> Iterator[str]:
         if len(things):
             yield f"{len(things)} {name}"
     for run in core.table.in_memory():
-        if isinstance(run, Run):
+        if isinstance(run, RunState):
             has = [name for name in _OF_A_REIGN if getattr(run, name)]
             if run.timers.keys() - {PARKED_POSITION}:
                 has.append("timers")

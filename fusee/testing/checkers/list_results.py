@@ -9,13 +9,13 @@ from fusee.engine.describe import RunStatus
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from fusee.engine.describe import RunRow
+    from fusee.engine.describe import RunListRow
     from fusee.testing.checkers.facts import Facts
     from fusee.testing.checkers.history import Past
 
 
 def mislisted(
-    facts: Facts, past: Past, workflow_id: str, rows: Collection[RunRow]
+    facts: Facts, past: Past, workflow_id: str, rows: Collection[RunListRow]
 ) -> Iterator[str]:
     """Yield a sentence for whatever is wrong with a list of all runs of one ID."""
     for row in rows:

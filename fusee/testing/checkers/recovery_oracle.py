@@ -27,7 +27,7 @@ from fusee.log.segment import HEADER_COPIES, segment_number
 from fusee.testing.checkers.written_frames import HEADER_BYTES
 
 if TYPE_CHECKING:
-    from fusee.log.superblock import LogBase, Stored, Superblock
+    from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
     from fusee.testing.checkers.written_frames import FrameWritten, Written
     from fusee.testing.world.disk import Disk, File
 
@@ -46,7 +46,7 @@ class Forecast:
     """The disk lied about the last frame: it looks as if it had never been written."""
     must_be_certain: bool = False
     """Nothing is damaged, so nothing is in doubt."""
-    stored: Stored | None = None
+    stored: SuperblockVersion | None = None
 
 
 def forecast(disk: Disk, written: Written) -> Forecast:
@@ -78,9 +78,9 @@ def copies_held(disk: Disk, written: Written, sequence: int) -> int:
     return sum(stored.sequence == sequence for stored in _sound_copies(disk, written))
 
 
-def _sound_copies(disk: Disk, written: Written) -> list[Stored]:
+def _sound_copies(disk: Disk, written: Written) -> list[SuperblockVersion]:
     file = disk.names.get(sb.FILE)
-    sound: list[Stored] = []
+    sound: list[SuperblockVersion] = []
     if file is None:
         return sound
     for index in range(sb.COPY_COUNT):
@@ -92,7 +92,7 @@ def _sound_copies(disk: Disk, written: Written) -> list[Stored]:
     return sound
 
 
-def _superblock(disk: Disk, written: Written) -> tuple[Stored | None, str]:
+def _superblock(disk: Disk, written: Written) -> tuple[SuperblockVersion | None, str]:
     """Return the superblock that an opening must use, and why it may not, or why there is none."""
     if sb.FILE not in disk.names:
         return None, "the superblock is gone"
@@ -115,7 +115,7 @@ def _superblock(disk: Disk, written: Written) -> tuple[Stored | None, str]:
 # ---------------------------------------------------------------- segments
 
 
-def _segments(disk: Disk, stored: Stored) -> tuple[dict[int, File], str]:
+def _segments(disk: Disk, stored: SuperblockVersion) -> tuple[dict[int, File], str]:
     """Return the segments from the base on, or why one is missing."""
     base = stored.superblock.base.segment
     files = {
@@ -155,7 +155,7 @@ def _headers(files: dict[int, File], written: Written) -> tuple[str, str]:
     return "", may
 
 
-def _spares(disk: Disk, written: Written, stored: Stored) -> str:
+def _spares(disk: Disk, written: Written, stored: SuperblockVersion) -> str:
     """Say which spare or segment was made ready in a later boot than the superblock knows."""
     newest = stored.superblock.seq_floor + SEQ_GAP
     for name, file in disk.names.items():
@@ -172,7 +172,7 @@ def _chain(
     files: dict[int, File],
     frames: list[FrameWritten],
     remains: list[FrameWritten],
-    stored: Stored,
+    stored: SuperblockVersion,
     may: str,
     *,
     is_sound: bool,

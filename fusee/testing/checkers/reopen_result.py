@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.log.superblock import Unknown
+from fusee.log.superblock import UncertainOps
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.io.wal.recovery_report import Recovered
+    from fusee.io.wal.recovery_report import RecoveryReport
     from fusee.log.batch import Batch
     from fusee.log.superblock import Superblock
     from fusee.testing.checkers.recovery_oracle import Forecast
@@ -27,7 +27,7 @@ def check_refused(forecast: Forecast, error: BaseException) -> list[str]:
 
 def check_opened(
     forecast: Forecast,
-    recovered: Recovered,
+    recovered: RecoveryReport,
     found: Sequence[Batch],
     known: Sequence[Batch],
     seq_max: int,
@@ -57,7 +57,7 @@ def _check_batches(found: Sequence[Batch], known: Sequence[Batch], base_op: int)
     return []
 
 
-def _check_head(forecast: Forecast, recovered: Recovered, head: int) -> list[str]:
+def _check_head(forecast: Forecast, recovered: RecoveryReport, head: int) -> list[str]:
     """Nothing acknowledged is gone, unless its damage was said loudly and nothing proved it."""
     end = recovered.end
     if end.op != head:
@@ -80,7 +80,7 @@ def _check_head(forecast: Forecast, recovered: Recovered, head: int) -> list[str
     return []
 
 
-def _check_superblock(forecast: Forecast, recovered: Recovered, seq_max: int) -> list[str]:
+def _check_superblock(forecast: Forecast, recovered: RecoveryReport, seq_max: int) -> list[str]:
     """The promises are those stored, and the new boot is above everything before it."""
     booted, end = recovered.superblock, recovered.end
     stored = forecast.stored
@@ -101,7 +101,7 @@ def _check_superblock(forecast: Forecast, recovered: Recovered, seq_max: int) ->
     if not end.is_certain:
         # An older doubt about a later batch stays one.
         older_op = unknown.last_op if unknown is not None and unknown.last_op > end.op + 1 else 0
-        unknown = Unknown(end.op + 1, before.log_view, older_op)
+        unknown = UncertainOps(end.op + 1, before.log_view, older_op)
     if booted.unknown != unknown:
         wrong.append(f"noted as uncertain is {booted.unknown}, but it is {unknown}")
     return wrong

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 from fusee.testing.checkers.parked_runs import stored_dues
 
@@ -23,7 +23,9 @@ def leftover_timers(core: Core) -> Iterator[str]:
         run = core.table.remembered(key.workflow_id)
         if run is None:  # It must not come back to memory for being looked at.
             only_stored.append(key)
-        elif not (isinstance(run, Run) and run.is_open and run.timers.get(key.position) == key):
+        elif not (
+            isinstance(run, RunState) and run.is_open and run.timers.get(key.position) == key
+        ):
             yield _armed_for_nobody(key)
     if only_stored:
         parked = {(*due, PARKED_POSITION) for due in stored_dues(core.table.index)}

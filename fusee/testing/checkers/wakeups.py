@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.run_index import Due
-from fusee.engine.run_state import Run
+from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 from fusee.record.kinds import OpKind
 from fusee.testing.checkers.parked_runs import stored_dues
@@ -67,7 +67,7 @@ def _overslept(core: Core, due: Due) -> Iterator[str]:
         yield f"run {due.workflow_id}/{due.ordinal} is parked until {due.due_us}, and oversleeps"
 
 
-def _can_wake(run: Run, op: PendingOp) -> bool:
+def _can_wake(run: RunState, op: PendingOp) -> bool:
     if op.kind is OpKind.STEP:
         return op.position in run.in_flight or op.position in run.timers
     if op.kind is OpKind.WAIT:

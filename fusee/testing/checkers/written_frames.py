@@ -21,7 +21,7 @@ from fusee.log.tags import TAG_SIZE, UNIT_CONTENT
 from fusee.testing.world.disk import units_of
 
 if TYPE_CHECKING:
-    from fusee.log.superblock import Stored
+    from fusee.log.superblock import SuperblockVersion
     from fusee.testing.world.device import InFlight
     from fusee.testing.world.disk import File
 
@@ -111,7 +111,7 @@ class Written:
         """In force, in the order of the chain; the last one may not be done."""
         self.remains: list[FrameWritten] = []
         """No longer in force, but perhaps still on the platters; the newest ones."""
-        self.copies: dict[bytes, tuple[int, Stored]] = {}
+        self.copies: dict[bytes, tuple[int, SuperblockVersion]] = {}
         """Every block that was ever meant to be a copy of the superblock, and which."""
         self.headers: dict[int, set[bytes]] = {}
         """Number of the file -> every header that it was meant to have."""

@@ -22,7 +22,7 @@ import msgspec
 from fusee.engine.commands.messages import view_of
 from fusee.engine.core import Core
 from fusee.engine.list_types import NO_CODE
-from fusee.engine.run_state import Finished, Held, Run
+from fusee.engine.run_state import Finished, Held, RunState
 from fusee.engine.turns import run_turns
 from fusee.io.host.clock import SystemClock
 from fusee.offline.runs import OfflineDirectory
@@ -63,7 +63,7 @@ class Replayed(msgspec.Struct):
 class NothingRuns:
     """`fusee.engine.program.Steps`: a replay runs no step."""
 
-    def start(self, run: Run, op: PendingOp, attempt: int, first_started_us: int) -> object:
+    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
         """Start nothing."""
         return None
 
@@ -91,7 +91,7 @@ class Replay:
             wake=_nothing,
         )
 
-    def _loaded(self, run: Run, machine: Machine) -> Program | Held:
+    def _loaded(self, run: RunState, machine: Machine) -> Program | Held:
         loaded = self._load(run, machine)
         self._program = None if isinstance(loaded, Held) else loaded
         return loaded
@@ -110,10 +110,10 @@ class Replay:
                 result.same += 1
         return result
 
-    def _one(self, found: Run | Finished) -> tuple[str, str]:
+    def _one(self, found: RunState | Finished) -> tuple[str, str]:
         """Return why a run is held, as a word and a text; both empty when it is not."""
         core, self._program = self._core, None
-        run = found if isinstance(found, Run) and found.is_open else view_of(core, found)
+        run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         core.queue(run)
         while core.ready:
             run_turns(core, 1)
@@ -127,7 +127,7 @@ class Replay:
         run.queued = False
         return "", text
 
-    def _goes_on(self, run: Run) -> str:
+    def _goes_on(self, run: RunState) -> str:
         """Say so when the recorded code had ended where this code goes on."""
         if run.closed_status not in _ENDED_BY_CODE or self._program is None:
             return ""

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.embed.engine import Engine
-from fusee.engine.run_state import Run
-from fusee.io.host.environment import Surroundings
+from fusee.engine.run_state import RunState
+from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import Assembly, assemble_on
 from fusee.runtime.config import EngineConfig
 from fusee.testing.cold_process import among, make_loop, make_threads
@@ -26,7 +26,7 @@ from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.submitter import SimSubmitter
-from fusee.testing.world.threads import NotLooking, SimAside
+from fusee.testing.world.threads import NoPeriodicCheck, SimBackgroundJob
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -43,7 +43,7 @@ T = TypeVar("T")
 Answer = tuple[Any, BaseException | None]
 
 
-def _every(run: Run) -> bool:
+def _every(run: RunState) -> bool:
     return True
 
 
@@ -88,7 +88,7 @@ class Process:
         self.device = ProcessDevice(self)
         self._submitter: SimSubmitter | None = None
         self._threads: SimThreads | None = None
-        self._asides: list[SimAside] = []
+        self._asides: list[SimBackgroundJob] = []
         self._calls: dict[int, Callable[[Answer | None], None]] = {}
         self._called = 0
         self.engine = Engine(
@@ -169,7 +169,7 @@ class Process:
             if self.has_opened:
                 core = self.engine.life.core
                 for run in [*core.table.in_memory(), *core.ready]:
-                    if isinstance(run, Run) and run.program is not None:
+                    if isinstance(run, RunState) and run.program is not None:
                         run.program.evict()
             for close in list(self.loose.values()):
                 close()
@@ -180,8 +180,8 @@ class Process:
 
     # ------------------------------------------------------------ life
 
-    def _surroundings(self) -> Surroundings:
-        return Surroundings(
+    def _surroundings(self) -> Environment:
+        return Environment(
             clock=ProcessClock(self.world),
             entropy=self.random.randbytes,
             random=self.random,
@@ -189,7 +189,7 @@ class Process:
             run_aside=self._run_aside,
             run_apart=self._run_aside,
             give_way=lambda: None,
-            look_aside=NotLooking,
+            look_aside=NoPeriodicCheck,
             clock_look_s=self.world.settings.clock_look_s,
             park_after_s=self.world.settings.park_after_s,
             turns_max=self.world.settings.turns_max,
@@ -207,8 +207,8 @@ class Process:
         )
         return self._threads
 
-    def _run_aside(self, work: Callable[[], None], name: str) -> SimAside:
-        aside = SimAside(self.timetable, self.random.randrange(10, 30_000), work)
+    def _run_aside(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
+        aside = SimBackgroundJob(self.timetable, self.random.randrange(10, 30_000), work)
         self._asides.append(aside)
         return aside
 
@@ -267,7 +267,7 @@ class Process:
         self.is_alive = False
         self.world.on_exit(self)
 
-    def evict(self, chosen: Callable[[Run], bool] = _every) -> int:
+    def evict(self, chosen: Callable[[RunState], bool] = _every) -> int:
         """Take runs out of memory, which come back by replay: each if it is chosen."""
         core = self.engine.life.core
         runs = [run for run in core.table.open_runs() if run.program is not None and chosen(run)]

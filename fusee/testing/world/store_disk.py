@@ -31,7 +31,7 @@ ChooseImage = Callable[[Sequence[Image]], Image]
 
 
 class StoreDisk:
-    """Implements `fusee.store.location.Place` for one process after the other."""
+    """Implements `fusee.store.location.DatabaseLocation` for one process after the other."""
 
     name = "runs.db"
 

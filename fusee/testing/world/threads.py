@@ -26,9 +26,9 @@ def off_loop(function: Callable[[], Any]) -> Any:
         return function()
 
 
-class SimAside:
-    """`fusee.io.host.environment.Aside`: work that is done at its time, or when it is waited
-    for."""
+class SimBackgroundJob:
+    """`fusee.io.host.environment.BackgroundJob`: work that is done at its time, or when it is
+    waited for."""
 
     def __init__(self, scheduler: Timetable, delay_us: int, work: Callable[[], None]) -> None:
         self._work: Callable[[], None] | None = work
@@ -50,8 +50,9 @@ class SimAside:
         self._work = None
 
 
-class NotLooking:
-    """`fusee.io.host.environment.Looking` where no turn takes any time: there is nothing to see."""
+class NoPeriodicCheck:
+    """`fusee.io.host.environment.PeriodicCheck` where no turn takes any time: there is nothing to
+    see."""
 
     def __init__(self, look: Callable[[], None], period_s: float, name: str) -> None:
         self._look = look

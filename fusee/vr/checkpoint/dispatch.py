@@ -53,7 +53,7 @@ def on_store(state: ReplicaState, outcome: StoreOutcome, ready: Ready) -> None:
         case Made():
             quorum_checkpoints.on_made(state, outcome.checkpoint)
         case Ruined():
-            state.checkpoints.ruined_op = outcome.store_op
+            state.checkpoints.damaged_store_op = outcome.store_op
         case Collected():
             fetch.on_collected(state, outcome, ready)
         case ChunkStaged():
@@ -66,13 +66,13 @@ def on_store(state: ReplicaState, outcome: StoreOutcome, ready: Ready) -> None:
             serve.on_chunk_read(state, outcome, ready)
 
 
-def look(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def advance_checkpoints(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Record, install or request a checkpoint if the last input has made that possible."""
     if quorum_checkpoints.cover(state):
         normal.after_write(state, ready, has_moved=True)
     quorum_checkpoints.keep(state, ready)
-    quorum_checkpoints.give_in(state, ready)
+    quorum_checkpoints.distrust_if_outvoted(state, ready)
     fetch.replace_ruined(state)
     if state.checkpoints.fetch is not None:
-        install.use(state, now_ns, ready)
-        fetch.go_on(state, now_ns, ready)
+        install.install_if_ready(state, now_ns, ready)
+        fetch.request_next(state, now_ns, ready)

@@ -21,7 +21,7 @@ from fusee.base.checksum import hash128
 from fusee.log.superblock import Checkpoint
 from fusee.vr.checkpoint.store_duties import Build, Collect, StageChunk
 from fusee.vr.messages import GetChunk, GetManifest
-from fusee.vr.promises import may_speak
+from fusee.vr.promises import is_view_saved
 
 if TYPE_CHECKING:
     from fusee.vr.checkpoint.store_duties import Built, ChunkStaged, Collected
@@ -35,7 +35,7 @@ TRIES_FOR_OLDER_MAX = 128
 """After this many, it also accepts an older one: the only replica with this one may be gone."""
 
 
-class Fetch(msgspec.Struct):
+class CheckpointFetch(msgspec.Struct):
     """The progress of one checkpoint download."""
 
     checkpoint: Checkpoint
@@ -57,9 +57,9 @@ def replace_ruined(state: ReplicaState) -> None:
     here, they make a later one, even in an idle group.
     """
     known = state.checkpoints
-    if known.ruined_op is not None and known.fetch is None and state.others:
-        lacking = Checkpoint(max(0, known.floor_op - 1, known.ruined_op))
-        known.fetch = Fetch(lacking, tries=TRIES_MAX)
+    if known.damaged_store_op is not None and known.fetch is None and state.others:
+        lacking = Checkpoint(max(0, known.floor_op - 1, known.damaged_store_op))
+        known.fetch = CheckpointFetch(lacking, tries=TRIES_MAX)
 
 
 def _is_wanted(state: ReplicaState, offered: Checkpoint) -> bool:
@@ -68,19 +68,19 @@ def _is_wanted(state: ReplicaState, offered: Checkpoint) -> bool:
     If the local store is damaged, any other checkpoint will do from which the local log continues.
     """
     known = state.checkpoints
-    if known.ruined_op is None:
+    if known.damaged_store_op is None:
         return offered.op > known.own.op
-    return offered.op >= known.floor_op and offered.op != known.ruined_op
+    return offered.op >= known.floor_op and offered.op != known.damaged_store_op
 
 
-def _gives_way(state: ReplicaState, fetch: Fetch, offered: Checkpoint) -> bool:
+def _should_abandon(state: ReplicaState, fetch: CheckpointFetch, offered: Checkpoint) -> bool:
     """Return whether to abandon the current download in favour of the offered checkpoint."""
     if fetch.is_busy:
         return False
     if offered.op > fetch.checkpoint.op:
         return fetch.tries >= TRIES_MAX
     # The local log lacks the batches that the damaged store covered, so the offer must be newer.
-    is_of_use = (state.checkpoints.ruined_op or 0) < offered.op < fetch.checkpoint.op
+    is_of_use = (state.checkpoints.damaged_store_op or 0) < offered.op < fetch.checkpoint.op
     return is_of_use and not fetch.is_built and fetch.tries >= TRIES_FOR_OLDER_MAX
 
 
@@ -96,19 +96,19 @@ def on_offer(state: ReplicaState, message: Offer) -> None:
         return
     if keeping is not None and keeping.is_fetched:
         return  # The downloaded checkpoint is being written to the superblock.
-    if fetch is not None and not _gives_way(state, fetch, offered):
+    if fetch is not None and not _should_abandon(state, fetch, offered):
         return
     if state.job is not None and state.job.checkpoint is not None:
         if state.job.is_submitted:
             return
         state.job = None  # The log after the previous checkpoint has been trimmed too.
-    state.checkpoints.fetch = Fetch(offered)
+    state.checkpoints.fetch = CheckpointFetch(offered)
 
 
-def go_on(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def request_next(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the manifest or the next missing chunk, if the retry interval has passed."""
     fetch = state.checkpoints.fetch
-    if fetch is None or fetch.is_busy or now_ns < fetch.may_ask_ns or not may_speak(state):
+    if fetch is None or fetch.is_busy or now_ns < fetch.may_ask_ns or not is_view_saved(state):
         return
     fetch.may_ask_ns = now_ns + state.timing.retry_ns
     fetch.tries += 1
@@ -149,18 +149,18 @@ def on_chunk(state: ReplicaState, message: Chunk, ready: Ready) -> None:
 
 def on_collected(state: ReplicaState, outcome: Collected, ready: Ready) -> None:
     """Mark the chunks that the store already had as fetched."""
-    _have(state, outcome.checkpoint, outcome.held, ready)
+    _mark_fetched(state, outcome.checkpoint, outcome.held, ready)
 
 
 def on_staged(state: ReplicaState, outcome: ChunkStaged, ready: Ready) -> None:
     """Mark a chunk as fetched, now that it is durable."""
-    _have(state, outcome.checkpoint, frozenset((outcome.hash,)), ready)
+    _mark_fetched(state, outcome.checkpoint, frozenset((outcome.hash,)), ready)
 
 
-def _have(
+def _mark_fetched(
     state: ReplicaState, checkpoint: Checkpoint, held: frozenset[bytes], ready: Ready
 ) -> None:
-    fetch = _of(state, checkpoint)
+    fetch = _resume_fetch(state, checkpoint)
     assert fetch.missing is not None
     fetch.missing = [chunk for chunk in fetch.missing if chunk not in held]
     if not fetch.missing:
@@ -168,7 +168,7 @@ def _have(
         ready.store.append(Build(checkpoint))
 
 
-def _of(state: ReplicaState, checkpoint: Checkpoint) -> Fetch:
+def _resume_fetch(state: ReplicaState, checkpoint: Checkpoint) -> CheckpointFetch:
     """Return the download whose store duty has just ended, and let it continue without delay."""
     fetch = state.checkpoints.fetch
     assert fetch is not None
@@ -183,14 +183,14 @@ def on_built(state: ReplicaState, outcome: Built) -> None:
 
     Otherwise drop the download (C-13).
     """
-    fetch = _of(state, outcome.checkpoint)
+    fetch = _resume_fetch(state, outcome.checkpoint)
     if outcome.content_id == fetch.checkpoint.content_id:
         fetch.is_built = True
     else:
         state.checkpoints.fetch = None
 
 
-def in_hand(state: ReplicaState) -> Checkpoint | None:
+def ready_to_install(state: ReplicaState) -> Checkpoint | None:
     """Return the checkpoint that is downloaded, verified and ready to install, if there is one."""
     fetch = state.checkpoints.fetch
     return fetch.checkpoint if fetch is not None and fetch.is_built else None

@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.vr.checkpoint.fetch import in_hand
-from fusee.vr.promises import may_vouch
+from fusee.vr.checkpoint.fetch import ready_to_install
+from fusee.vr.promises import is_log_view_saved
 from fusee.vr.ready import Keep
 from fusee.vr.repair import is_gone
-from fusee.vr.state import InstallJob, ReplicaStatus, Staged
+from fusee.vr.state import InstallJob, ReplicaStatus, StagedRange
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Checkpoint
@@ -24,20 +24,20 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 
-def use(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def install_if_ready(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Install the downloaded checkpoint once the log may change, or cancel a needless download."""
     known = state.checkpoints
     if known.fetch is None or known.fetch.is_busy or known.keeping is not None:
         return
-    is_needed = known.ruined_op is not None or is_gone(state, known.fetch.checkpoint.op)
+    is_needed = known.damaged_store_op is not None or is_gone(state, known.fetch.checkpoint.op)
     if known.fetch.checkpoint.op <= state.whole_op and not is_needed:
         known.fetch = None  # The log has caught up in the meantime (C-7).
         return
     if known.fetch.missing is not None and known.fetch.checkpoint.op < known.floor_op:
         known.fetch = None  # The log after it has been trimmed since the offer (C-17).
         return
-    checkpoint = in_hand(state)
-    if checkpoint is None or not (state.is_normal and may_vouch(state)):
+    checkpoint = ready_to_install(state)
+    if checkpoint is None or not (state.is_normal and is_log_view_saved(state)):
         return
     state.tail.name(checkpoint.at)  # It is committed, so its hash is valid for an op in a gap.
     is_before = is_needed and checkpoint.op <= state.tail.base.op
@@ -46,10 +46,10 @@ def use(state: ReplicaState, now_ns: int, ready: Ready) -> None:
             return  # Its batch is not on disk yet. After a crash the log would end before it.
         known.keeping = ready.keep = Keep(checkpoint, known.floor_op, is_fetched=True)
     elif state.head_op < checkpoint.op:
-        _jump(state, checkpoint, now_ns)
+        _restart_log_at(state, checkpoint, now_ns)
 
 
-def _jump(state: ReplicaState, checkpoint: Checkpoint, now_ns: int) -> None:
+def _restart_log_at(state: ReplicaState, checkpoint: Checkpoint, now_ns: int) -> None:
     """Restart the log at the checkpoint, which is a later position in the same view's log."""
     assert not state.is_primary, "a primary has the log of its view"
     state.status = ReplicaStatus.VIEW_CHANGE
@@ -64,7 +64,7 @@ def skip(state: ReplicaState, job: InstallJob, missing_op: int) -> bool:
 
     Return whether so.
     """
-    checkpoint = in_hand(state)
+    checkpoint = ready_to_install(state)
     if checkpoint is None or missing_op > checkpoint.op:
         return False
     _begin_at(state, job, checkpoint)
@@ -73,7 +73,7 @@ def skip(state: ReplicaState, job: InstallJob, missing_op: int) -> bool:
 
 def rebase(state: ReplicaState, job: InstallJob) -> None:
     """Base a far-ahead install on the downloaded checkpoint if that leaves less to stage."""
-    checkpoint = in_hand(state)
+    checkpoint = ready_to_install(state)
     if checkpoint is None or job.checkpoint is not None or checkpoint.op <= job.base.op:
         return
     staged = state.staged
@@ -91,4 +91,4 @@ def _begin_at(state: ReplicaState, job: InstallJob, checkpoint: Checkpoint) -> N
     job.checkpoint, job.is_far = checkpoint, True
     job.base = job.commit = at
     job.links = [link for link in job.links if link.op > at.op]
-    state.staged = Staged(at, at)
+    state.staged = StagedRange(at, at)

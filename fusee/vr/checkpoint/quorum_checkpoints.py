@@ -21,11 +21,11 @@ import msgspec
 from fusee.base.ids import OpNumber
 from fusee.log.superblock import Checkpoint
 from fusee.vr import log_write
-from fusee.vr.checkpoint.fetch import Fetch
+from fusee.vr.checkpoint.fetch import CheckpointFetch
 from fusee.vr.checkpoint.store_duties import Distrust, Use
 from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import Diverged
-from fusee.vr.promises import may_vouch
+from fusee.vr.promises import is_log_view_saved
 from fusee.vr.quorum import quorum_op
 from fusee.vr.ready import Keep
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 
-class Checkpoints(msgspec.Struct):
+class CheckpointState(msgspec.Struct):
     """One replica's knowledge of its own checkpoints and those of its peers."""
 
     own: Checkpoint = Checkpoint()
@@ -69,17 +69,17 @@ class Checkpoints(msgspec.Struct):
     """The view in which the entries of `reported` arrived."""
     covers: bool = False
     """Whether `own` was just fetched and may cover missing or damaged batches of the local log."""
-    ruined_op: int | None = None
+    damaged_store_op: int | None = None
     """The `store_op` of the local store if it is damaged and must be fetched again (C-17)."""
-    found_op: int = 0
+    recovered_op_max: int = 0
     """The highest op that the log, and so the store, may have reached before the last restart."""
-    fetch: Fetch | None = None
+    fetch: CheckpointFetch | None = None
     """The download of a peer's checkpoint, if one is in progress."""
 
     @staticmethod
-    def recovered(named: Checkpoint, base_op: int) -> Checkpoints:
+    def recovered(named: Checkpoint, base_op: int) -> CheckpointState:
         """Return the state after a restart, based on the checkpoint in the superblock (C-13)."""
-        return Checkpoints(own=named, before=named, made=named, floor_op=base_op)
+        return CheckpointState(own=named, before=named, made=named, floor_op=base_op)
 
     def agree(self, agreed: Checkpoint) -> None:
         """Record a checkpoint that a quorum agrees on. It ends any dispute up to its op (C-18)."""
@@ -91,7 +91,7 @@ class Checkpoints(msgspec.Struct):
 def on_made(state: ReplicaState, checkpoint: Checkpoint) -> None:
     """Record the checkpoint that the store has made at a mark."""
     known = state.checkpoints
-    reach_op = max(state.whole_op, known.found_op)
+    reach_op = max(state.whole_op, known.recovered_op_max)
     assert checkpoint.op <= reach_op, "the store is ahead of the log (C-2)"
     if checkpoint.op > known.made.op:
         known.made = checkpoint
@@ -104,7 +104,7 @@ def keep(state: ReplicaState, ready: Ready) -> None:
     This waits while a view change may replace the log, and until the log view is durable (C-12).
     """
     known = state.checkpoints
-    if known.keeping is not None or not (state.is_normal and may_vouch(state)):
+    if known.keeping is not None or not (state.is_normal and is_log_view_saved(state)):
         return
     if known.made.op > state.commit_op and state.tail.holds(known.made.at):
         # The store applies only committed batches. After a restart without a quorum, it may be the
@@ -114,7 +114,7 @@ def keep(state: ReplicaState, ready: Ready) -> None:
     checkpoint, before = (known.made, known.own) if is_new else (known.own, known.before)
     # Trim only what f + 1 stores hold, and only up to the previous local checkpoint (C-4).
     floor_op = max(known.floor_op, min(before.op, known.settled_op))
-    if known.ruined_op is not None:
+    if known.damaged_store_op is not None:
         floor_op = known.floor_op  # The replacement store may be older and need this log.
     # A full disk stops new batches, so the next mark may be far off. Free the extra log now.
     if is_new or floor_op > known.floor_op or (known.has_more and state.is_full):
@@ -131,15 +131,15 @@ def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
     known.floor_op, known.has_more = kept.floor_op, kept.is_awaited
     if kept.checkpoint.op > known.own.op:
         known.before, known.own = known.own, kept.checkpoint
-        settle(state)
+        count_reports(state)
     if kept.is_fetched:
         known.fetch, known.made = None, kept.checkpoint
         known.covers = True
         state.head_ts_us = max(state.head_ts_us, kept.checkpoint.ts_us)  # It may be the head.
         known.is_distrusted = False
-        if known.ruined_op is not None:
+        if known.damaged_store_op is not None:
             known.own = known.before = kept.checkpoint
-            known.ruined_op = None
+            known.damaged_store_op = None
         ready.store.append(Use(kept.checkpoint))
 
 
@@ -169,7 +169,7 @@ def on_installed(state: ReplicaState, checkpoint: Checkpoint, ready: Ready) -> N
     known = state.checkpoints
     known.own = known.before = known.made = checkpoint
     known.floor_op = checkpoint.op
-    known.fetch = known.ruined_op = None
+    known.fetch = known.damaged_store_op = None
     known.is_distrusted = False
     state.head_ts_us = max(state.head_ts_us, checkpoint.ts_us)
     ready.store.append(Use(checkpoint))
@@ -184,10 +184,10 @@ def on_report(state: ReplicaState, slot: int, reported: Checkpoint) -> None:
     if known.reported.get(slot) == reported:
         return
     known.reported[slot] = reported
-    settle(state)
+    count_reports(state)
 
 
-def settle(state: ReplicaState) -> None:
+def count_reports(state: ReplicaState) -> None:
     """Compare and count the reported checkpoints. The next heartbeat carries the result."""
     known = _known_in_view(state)
     named = [known.own, *known.reported.values()]
@@ -205,7 +205,7 @@ def settle(state: ReplicaState) -> None:
     known.settled_op = max(known.settled_op, quorum_op(held, state.quorum))
 
 
-def give_in(state: ReplicaState, ready: Ready) -> None:
+def distrust_if_outvoted(state: ReplicaState, ready: Ready) -> None:
     """Have the local store replaced if it differs from a quorum's at the same mark (C-18)."""
     known = state.checkpoints
     if known.own.op == known.agreed.op and known.own != known.agreed and not known.is_distrusted:
@@ -213,7 +213,7 @@ def give_in(state: ReplicaState, ready: Ready) -> None:
         ready.store.append(Distrust(known.own))
 
 
-def _known_in_view(state: ReplicaState) -> Checkpoints:
+def _known_in_view(state: ReplicaState) -> CheckpointState:
     """Return the checkpoint state, after dropping the reports of earlier views (M-10).
 
     In an earlier view, a slot may have belonged to another member.

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.vr.checkpoint.store_duties import ReadChunk, ReadManifest
 from fusee.vr.messages import Chunk, Manifest, Offer
-from fusee.vr.promises import may_speak
+from fusee.vr.promises import is_view_saved
 
 if TYPE_CHECKING:
     from fusee.vr.checkpoint.store_duties import ChunkRead, ManifestRead
@@ -32,7 +32,7 @@ def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
 def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
     """Offer the checkpoint in the superblock to `slot`, unless the local store is distrusted."""
     checkpoint = state.checkpoints.own
-    if checkpoint.op and may_speak(state) and not state.checkpoints.is_distrusted:
+    if checkpoint.op and is_view_saved(state) and not state.checkpoints.is_distrusted:
         message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
         ready.messages.append((slot, message))
 

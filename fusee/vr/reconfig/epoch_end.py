@@ -23,7 +23,7 @@ def note(state: ReplicaState, batch: Batch) -> None:
         state.is_steady = False  # A commit may now begin the next epoch.
 
 
-def look(state: ReplicaState) -> None:
+def rescan_tail(state: ReplicaState) -> None:
     """Search the tail again after the log was replaced or opened.
 
     A dropped table is forgotten (C-11).

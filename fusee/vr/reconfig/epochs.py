@@ -23,10 +23,10 @@ from fusee.log.batch import BatchKind
 from fusee.vr import announcements, normal, rollback_detection, view_change
 from fusee.vr.batch_requests import may_ask
 from fusee.vr.messages import EpochBegun, GetView, Prepare
-from fusee.vr.promises import may_speak
+from fusee.vr.promises import is_view_saved
 from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig import learners
-from fusee.vr.reconfig.members import Table, sections_of
+from fusee.vr.reconfig.members import MemberTable, sections_of
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -41,7 +41,7 @@ def may_end(state: ReplicaState, now_ns: int) -> bool:
         state.wish is not None
         and normal.can_propose(state)
         and state.commit_op >= state.barrier_op
-        and learners.are_near(state, now_ns)
+        and learners.are_caught_up(state, now_ns)
         and _can_all_read(state, state.wish.format_level)
     )
 
@@ -58,7 +58,7 @@ def end(state: ReplicaState, now_us: int, ready: Ready) -> Batch:
     return normal.propose(state, sections, now_us, ready, BatchKind.EPOCH)
 
 
-def turn(state: ReplicaState, now_ns: int, ready: Ready) -> None:
+def begin_if_committed(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Begin the next epoch if the batch that ends this one is committed (M-9).
 
     Until then the primary keeps leading, even if the next table removes it (M-7).
@@ -68,7 +68,7 @@ def turn(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         _begin(state, ending, _next_view(state, ending), now_ns, ready)
 
 
-def _next_view(state: ReplicaState, table: Table) -> int:
+def _next_view(state: ReplicaState, table: MemberTable) -> int:
     """Return the first view of the new epoch: the next one that the current primary leads, if any.
 
     Every replica computes the same view (M-3).
@@ -81,7 +81,7 @@ def _next_view(state: ReplicaState, table: Table) -> int:
     )
 
 
-def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Ready) -> None:
+def _begin(state: ReplicaState, table: MemberTable, view: int, now_ns: int, ready: Ready) -> None:
     """Switch to `table` and enter `view`.
 
     Messages that reveal them wait until they are saved (G-1).
@@ -91,7 +91,7 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
             f"the group has committed format level {table.format_level}, and this release reads"
             f" up to level {state.readable_level}. Upgrade Fusee on this replica"
         )
-    rollback_detection.gather(state)
+    rollback_detection.record_acks(state)
     durable_op = state.durable_op
     level = max(table.format_level, state.table.format_level)
     before, state.table = state.table, replace(table, view=view, format_level=level)
@@ -105,7 +105,7 @@ def _begin(state: ReplicaState, table: Table, view: int, now_ns: int, ready: Rea
     state.was_member |= state.has_vote
     state.heard_ns.clear()
     state.lags_ns.clear()
-    state.heard_log_view, state.given_up = 0, None
+    state.newest_reported_log_view, state.given_up = 0, None
     state.ending = None
     view_change.enter(state, view, now_ns, ready)
     # Keep the replaced members as guests: they may hold batches that the new ones lack (M-6).
@@ -121,13 +121,13 @@ def on_other_epoch(
     """
     if message.epoch < state.epoch:
         table = state.table
-        if table.start.op and may_speak(state):
+        if table.start.op and is_view_saved(state):
             begun = EpochBegun(
                 state.epoch, state.view, table.members, table.start, table.format_level
             )
             ready.messages.append((slot, begun))
     elif isinstance(message, EpochBegun):
-        table = Table(message.epoch, message.members, message.start, 0, message.format_level)
+        table = MemberTable(message.epoch, message.members, message.start, 0, message.format_level)
         _begin(state, table, max(message.view, state.view + 1), now_ns, ready)
     elif not isinstance(message, Prepare) or may_ask(state, now_ns):
         # Only Prepare is rate-limited here. A replica that is still fetching the log of its own

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.vr.reconfig.members import Table
+from fusee.vr.reconfig.members import MemberTable
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 
-class Wish(msgspec.Struct):
+class PendingTable(msgspec.Struct):
     """A reconfiguration that an operator has requested. It lapses when the primary's view ends."""
 
     members: tuple[Member, ...]
@@ -40,8 +40,8 @@ def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
     if state.ending is not None:
         return False
     state.is_steady = False
-    state.guests = Table(members=members).without(state.table)
-    state.wish = Wish(members, level, {guest.slot: -1 for guest in state.guests}, {})
+    state.guests = MemberTable(members=members).without(state.table)
+    state.wish = PendingTable(members, level, {guest.slot: -1 for guest in state.guests}, {})
     return True
 
 
@@ -51,14 +51,14 @@ def forgo(state: ReplicaState, members: tuple[Member, ...]) -> None:
         state.wish, state.guests = None, ()
 
 
-def on_learned(state: ReplicaState, guest: int, message: PrepareOk, now_ns: int) -> None:
+def on_learner_ack(state: ReplicaState, guest: int, message: PrepareOk, now_ns: int) -> None:
     """Record a learner's durable position."""
     if state.wish is not None and guest in state.wish.durable:
         state.wish.durable[guest] = message.durable.op
         state.wish.heard_ns[guest] = now_ns
 
 
-def are_near(state: ReplicaState, now_ns: int) -> bool:
+def are_caught_up(state: ReplicaState, now_ns: int) -> bool:
     """Return whether every learner replies and is at most one window behind the head (M-1)."""
     assert state.wish is not None
     near_op = state.head_op - state.limits.window_batches

@@ -36,7 +36,7 @@ LEVEL_SHARD = 1
 """The section with the format level. It is omitted at level 1: the first release cannot read it."""
 
 
-class Table(msgspec.Struct, frozen=True):
+class MemberTable(msgspec.Struct, frozen=True):
     """The members of an epoch, by slot."""
 
     epoch: int = 0
@@ -59,7 +59,7 @@ class Table(msgspec.Struct, frozen=True):
                 return member.slot
         return GUESTS_FROM + slot % GUESTS_FROM
 
-    def without(self, other: Table) -> tuple[Member, ...]:
+    def without(self, other: MemberTable) -> tuple[Member, ...]:
         """Return the members that are not in `other`, renumbered as guests."""
         there = {member.incarnation for member in other.members}
         return tuple(
@@ -79,7 +79,7 @@ def guests_of(superblock: Superblock) -> tuple[Member, ...]:
     """Return the guests at startup: the replaced members, until the epoch has begun here (M-6)."""
     if superblock.log_view >= superblock.epoch_view or superblock.own in superblock.outside:
         return ()
-    return Table(members=superblock.outside).without(Table(members=superblock.members))
+    return MemberTable(members=superblock.outside).without(MemberTable(members=superblock.members))
 
 
 def sections_of(members: Sequence[Member], format_level: int) -> list[tuple[int, bytes]]:
@@ -93,7 +93,7 @@ def sections_of(members: Sequence[Member], format_level: int) -> list[tuple[int,
 _decode = msgspec.msgpack.Decoder(tuple[Member, ...]).decode
 
 
-def table_after(batch: Batch) -> Table:
+def table_after(batch: Batch) -> MemberTable:
     """Return the member table that takes effect when `batch` is committed."""
     assert batch.kind == BatchKind.EPOCH
     found = dict(sections(batch))
@@ -101,4 +101,4 @@ def table_after(batch: Batch) -> Table:
     if LEVEL_SHARD in found:
         level = msgspec.msgpack.decode(found[LEVEL_SHARD], type=int)
     identity = BatchId(OpNumber(batch.op), BatchHash(batch.hash))
-    return Table(batch.epoch + 1, _decode(found[TABLE_SHARD]), identity, format_level=level)
+    return MemberTable(batch.epoch + 1, _decode(found[TABLE_SHARD]), identity, format_level=level)
