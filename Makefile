@@ -60,11 +60,13 @@ test-slow: $(DEV) ## the tests that are marked slow
 	@$(PYTEST) -m slow
 
 # The part of `make evict` that covers most of what runs do.
-EVICTED := continue_as_new ends evicted_runs fired_unseen queries replay_asyncio retries \
-	search_attributes signals slots starts steps timeouts
+EVICTED := $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
+	$(addprefix messages/test_,queries signals undelivered_outcomes) \
+	$(addprefix replay/test_,asyncio evicted_runs) \
+	$(addprefix steps/test_,retries slots steps timeouts)
 
 test-evict: $(DEV)
-	@$(PYTEST) --evict $(EVICTED:%=tests/embed/test_%.py)
+	@$(PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
 
 test-pythons: $(DEV) ## the tests that depend on the interpreter, on each other supported Python
 	@.ci/other-pythons $(BIN)/python $(VERSIONS)
@@ -74,9 +76,10 @@ test-floors: $(PROJECT) ## the tests that use a dependency, on the lowest versio
 
 # If test-pythons has set up 3.14, use it: this also covers real processes on that version.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
-LOOP_TESTS := $(addprefix tests/,admin cli compat embed engine io node runtime store telemetry \
-	test_loop_option.py)
-GROUP_TESTS := $(addprefix tests/,node cli/test_cluster_real.py embed/test_replicas.py test_loop_option.py)
+LOOP_TESTS := $(addprefix tests/,admin cli client compat embed engine executor io node offline \
+	runtime store telemetry test_loop_option.py)
+GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
+	embed/group/test_replicas.py test_loop_option.py)
 
 test-loops: $(DEV) ## engine, group and CLI tests on uvloop; group tests as if uvloop were not installed
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_TESTS)

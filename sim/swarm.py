@@ -21,9 +21,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import sim.bug_injection
 import sim.bugs
-import sim.hook
-from sim.ending import INTERRUPTED, ended
+from sim.command_exit import INTERRUPTED, ended
 from sim.job import Ask, Job
 
 if TYPE_CHECKING:
@@ -116,8 +116,8 @@ def make_job(given: argparse.Namespace, level: Any) -> Job:
     if given.bug is not None:
         try:
             for bug in sim.bugs.load_all(given.bug):
-                sim.hook.check_fits(bug)
-        except (sim.bugs.UnknownBug, sim.hook.BugDoesNotFit) as error:
+                sim.bug_injection.check_fits(bug)
+        except (sim.bugs.UnknownBug, sim.bug_injection.BugDoesNotFit) as error:
             raise BadUsage(f"--bug: {error}") from None
     return Job(given.level, given.bug, ask, given.seed_seconds)
 

@@ -22,11 +22,11 @@ from contextlib import suppress
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any, BinaryIO
 
+import sim.bug_injection
 import sim.bugs
-import sim.hook
 
 if TYPE_CHECKING:
-    from sim.hook import Finder
+    from sim.bug_injection import Finder
 
 SEEDS_A_COLLECTION = 8
 """A collection looks at every object there is: a tenth of a seed of the full level."""
@@ -86,7 +86,7 @@ def serve(level: Any, asked: BinaryIO, told: BinaryIO) -> None:
 def _check_applied(finders: list[Finder]) -> None:
     for finder in finders:
         if not finder.is_applied:
-            raise sim.hook.BugDoesNotFit(
+            raise sim.bug_injection.BugDoesNotFit(
                 f"{finder.bug.file}: the level never imports {finder.bug.module}"
             )
 
@@ -104,7 +104,7 @@ def main() -> int:
     os.dup2(2, 1)
     faulthandler.enable()
     faulthandler.register(signal.SIGUSR1, all_threads=True)
-    finders = [sim.hook.install(bug) for bug in sim.bugs.load_all(given.bug)]
+    finders = [sim.bug_injection.install(bug) for bug in sim.bugs.load_all(given.bug)]
     from sim.levels import load
 
     try:

@@ -57,7 +57,7 @@ def pytest_configure(config: pytest.Config) -> None:
         # Many distributions keep /tmp in memory. Engines warn of that, and tests expect no warning.
         tempfile.tempdir = os.environ["TMPDIR"] = "/var/tmp"
     if config.getoption("evict"):
-        from tests.support.forgetting import ForgettingLoop
+        from tests.support.eviction_loop import ForgettingLoop
 
         sitecustomize.set_loop_factory(ForgettingLoop)
     if library := config.getoption("loop"):

@@ -29,8 +29,8 @@ from cluster.local.disks import NoFault
 from cluster.local.failover import NoSuccessor, fail_over, kill, summary
 from cluster.local.group import Group, NotReady, local_group
 from cluster.local.judge import prove
+from cluster.local.layout import NoNamespaces
 from cluster.local.load import Customers
-from cluster.local.places import NoNamespaces
 from examples.checkout.__main__ import DemoBroken, fresh_directory
 from examples.checkout.proofs import calls_in
 

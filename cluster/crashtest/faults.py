@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from cluster.crashtest.logs import places_of_batches
-from cluster.crashtest.replacing import replace
+from cluster.crashtest.replace import replace
 from cluster.local import disks
 from cluster.local.group import LOOK_S
 from fusee.log.segment import segment_name

@@ -16,11 +16,11 @@ import sys
 from contextlib import AsyncExitStack
 from pathlib import Path
 
+from cluster.local.commands import HELP, NoSuchVerb, Verbs
 from cluster.local.disks import NoFault
 from cluster.local.group import NotReady, local_group
+from cluster.local.layout import NoNamespaces
 from cluster.local.load import Customers
-from cluster.local.places import NoNamespaces
-from cluster.local.verbs import HELP, NoSuchVerb, Verbs
 from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
 
 OWN_PLACE = Path(__file__).with_name("run")

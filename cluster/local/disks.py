@@ -13,13 +13,13 @@ import subprocess
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from cluster.local.places import NoNamespaces, run_command
+from cluster.local.layout import NoNamespaces, run_command
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from cluster.local.group import Replica
-    from cluster.local.places import Place
+    from cluster.local.layout import Place
 
 DISK_MIB = 640
 """A log begins with less than 100 MiB, and no new runs are taken with less than 192 MiB free."""

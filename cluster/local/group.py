@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cluster.local import disks
+from cluster.local.bootstrap import found
 from cluster.local.children import Child
-from cluster.local.founding import found
+from cluster.local.layout import NoNamespaces, Place, namespaces, plain_places
 from cluster.local.links import Links
-from cluster.local.places import NoNamespaces, Place, namespaces, plain_places
 from examples.checkout.children import child
 from examples.checkout.payment_client import URL_VARIABLE
 from fusee.admin.status.poll import NoAnswer, ask

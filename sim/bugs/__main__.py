@@ -17,13 +17,13 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
+import sim.bug_injection
 import sim.bugs
-import sim.hook
-from sim.ending import ended
+from sim.command_exit import ended
 
 if TYPE_CHECKING:
+    from sim.bug_table import Row
     from sim.bugs import Bug
-    from sim.bugtable import Row
 
 CAUGHT, GOT_AWAY, USAGE = 0, 1, 2
 
@@ -67,13 +67,13 @@ def chosen(given: argparse.Namespace) -> list[Bug]:
         if not bugs:
             raise BadUsage(f"--level {given.level}: no such bug is of this level")
     for bug in bugs:
-        sim.hook.check_fits(bug)
+        sim.bug_injection.check_fits(bug)
     return bugs
 
 
 def run_canary(bug: Bug, seeds: int) -> int:
     """Run random seeds with a bug in; red unless one of them says so."""
-    from sim.bugtable import seeds_to_catch
+    from sim.bug_table import seeds_to_catch
 
     count, said = seeds_to_catch(bug.name, bug.level, 0, seeds)
     if count is None:
@@ -85,7 +85,7 @@ def run_canary(bug: Bug, seeds: int) -> int:
 
 def run_checkers(bugs: list[Bug]) -> int:
     """Print how each bug of a checker is noticed."""
-    from sim.bugtable import notice
+    from sim.bug_table import notice
 
     code = CAUGHT
     for bug in bugs:
@@ -98,7 +98,7 @@ def run_checkers(bugs: list[Bug]) -> int:
 
 def run_bugs(bugs: list[Bug], given: argparse.Namespace) -> int:
     """Print the table."""
-    from sim.bugtable import measure, table
+    from sim.bug_table import measure, table
 
     def tell(row: Row) -> None:
         print(" ".join(row.cells()[:5]), file=sys.stderr, flush=True)
@@ -121,7 +121,7 @@ def main() -> int:
         if given.canary:
             return run_canary(sim.bugs.load(given.canary), given.seeds)
         bugs = chosen(given)
-    except (sim.bugs.UnknownBug, sim.hook.BugDoesNotFit, BadUsage) as error:
+    except (sim.bugs.UnknownBug, sim.bug_injection.BugDoesNotFit, BadUsage) as error:
         print(f"sim.bugs: {error}", file=sys.stderr)
         return USAGE
     if given.list:

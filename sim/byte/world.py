@@ -26,7 +26,7 @@ from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.testing.world.disk import Damage, Disk, Landing, land_part, units_of
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.trace import Trace
-from sim.byte.foreign import OUR_GROUP, OUR_INCARNATION
+from sim.byte.foreign_segment import OUR_GROUP, OUR_INCARNATION
 from sim.byte.plan import Plan
 from sim.byte.refusals import refusal_mark
 from sim.byte.submitter import HeldSubmitter

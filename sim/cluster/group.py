@@ -11,18 +11,18 @@ from fusee.testing.checkers.timers import early_timers
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import EVENTS_MAX, Settings
 from sim.cluster.machine import Machine, founders
+from sim.cluster.observer import Witness
 from sim.cluster.operator import Operator
 from sim.cluster.service import GroupLedger, GroupService
 from sim.cluster.sockets import Network
-from sim.cluster.witness import Witness
-from sim.protocol.broken import Broken
+from sim.protocol.violation import Broken
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from sim.cluster.process import ReplicaProcess
-    from sim.protocol.calm import Calm
+    from sim.protocol.convergence import Calm
 
 
 class WholeGroup:

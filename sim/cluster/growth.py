@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.testing.world.process import Process
+    from sim.cluster.fault_plan import Weather
     from sim.cluster.group import WholeGroup
-    from sim.cluster.weather import Weather
 
 GROWTH: Final = "growth"
 GROWTH_MARKS: Final = ("growth:by-log", "growth:by-store", "growth:runs-open", "init:again")

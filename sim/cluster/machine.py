@@ -14,22 +14,22 @@ from fusee.testing.world.device import SimDevice
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import number, stream
 from fusee.vr.reconfig.members import FIRST_EPOCH
-from sim.cluster.platters import Platters
+from sim.cluster.durable_state import Platters
 from sim.cluster.process import ReplicaProcess
 from sim.cluster.sockets import PORT, host_of
 from sim.cluster.stores import MortalStores
-from sim.full.witness import LATE_BATCHES
+from sim.full.observer import LATE_BATCHES
 from sim.log_damage import damage_log
-from sim.mortal import StoreWorld
 from sim.protocol.disk import GROUP
+from sim.store_faults import StoreWorld
 
 if TYPE_CHECKING:
     from fusee.sdk.registry import Registry
     from fusee.testing.world.disk import Disk
     from fusee.testing.world.process import Process
     from fusee.vr.state import ProtocolTiming
+    from sim.cluster.observer import Witness
     from sim.cluster.sockets import Network
-    from sim.cluster.witness import Witness
 
 STORE_LOST = 0.5
 """How often a disk loses its run store, for each time that its log rots (C-17)."""

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from random import Random
 
     from sim.cluster.machine import Machine
+    from sim.cluster.observer import Witness
     from sim.cluster.sockets import Network
-    from sim.cluster.witness import Witness
 
 AGAIN_S: Final = 0.1
 TIMEOUTS_S: Final = (0.005, 0.05, 2.0, 2.0)

@@ -32,8 +32,8 @@ from fusee.vr.state import Limits
 from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
 from sim.cluster.uptime import Uptime
-from sim.mortal import StoreProcess
 from sim.protocol.short_path import CheckedNode
+from sim.store_faults import StoreProcess
 
 if TYPE_CHECKING:
     from collections.abc import Callable

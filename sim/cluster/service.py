@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.sdk.current import current_step
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.world.device import PowerLost
-from sim.cluster.reigns import Reigns
+from sim.cluster.primary_checker import Reigns
 from sim.cluster.retention import over_at
 from sim.full.service import LoggingService
 

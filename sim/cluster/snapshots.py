@@ -1,7 +1,7 @@
 """A copy of all that a machine has on its disk, and whether others could tell it from the disk.
 
 Nobody can notice what nobody knows (docs/cluster.md). So a copy is put back only where every other
-disk remembers more of its member, as in `sim/protocol/restored.py`.
+disk remembers more of its member, as in `sim/protocol/restored_disk.py`.
 """
 
 from __future__ import annotations

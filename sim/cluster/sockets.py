@@ -3,7 +3,7 @@
     bytes arrive in order, some time later      nothing is lost while a connection lives
     a cut link holds them back                  until it is mended, or the connection breaks
     a process that dies hangs up                or its machine is gone, and says nothing
-    a bit may flip                              `sim/cluster/noise.py`
+    a bit may flip                              `sim/cluster/bit_flips.py`
 
 Links are cut in one direction or both. A connection over which nothing passes breaks after the
 time that the product asks of its sockets.
@@ -14,15 +14,15 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
-from sim.cluster.noise import Flipped
+from sim.cluster.bit_flips import Flipped
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
     from fusee.testing.world.scheduler import Event, Scheduler
+    from sim.cluster.bit_flips import Noise
     from sim.cluster.loops import ThreadLoop
-    from sim.cluster.noise import Noise
 
 SILENT_US: Final = 2_500_000
 """So long a connection lives on which nothing passes."""

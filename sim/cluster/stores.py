@@ -1,6 +1,6 @@
 """The run stores of one machine, and the points at which its process may die over them.
 
-Beside those of `sim.mortal` and `sim.store_points`:
+Beside those of `sim.store_faults` and `sim.store_crash_points`:
 
 flipping    before, in and behind each write of a log that has such a store in hand
 """
@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.store_disk import ChunkMemory
-from sim.mortal import WatchedStores
-from sim.store_points import PassesPoints
+from sim.store_crash_points import PassesPoints
+from sim.store_faults import WatchedStores
 
 if TYPE_CHECKING:
     from fusee.testing.world.store_disk import ChooseImage

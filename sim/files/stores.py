@@ -16,17 +16,17 @@ from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import FREE_BYTES
 from fusee.testing.world.seeds import stream
 from sim.files import vfs
-from sim.files.cached import LOSSES
-from sim.files.places import VfsPlace, VfsStores
+from sim.files.locations import VfsPlace, VfsStores
+from sim.files.page_cache import LOSSES
 from sim.files.volume import NEW, Volume
-from sim.store_points import PassesPoints
+from sim.store_crash_points import PassesPoints
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from sim.files.cached import Loss
+    from sim.files.page_cache import Loss
     from sim.files.volume import Remains
-    from sim.mortal import StoreWorld
+    from sim.store_faults import StoreWorld
 
 FILE_POINTS: Final = {
     "file-write": 0.0005, "file-sync": 0.03, "file-truncate": 0.05, "file-delete": 0.05,

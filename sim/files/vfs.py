@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from sim.lacking import NotHere
+from sim.unsupported import NotHere
 
 if TYPE_CHECKING:
     from collections.abc import Generator

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from sim.files import vfs
-from sim.files.cached import EVERYTHING, NOTHING, CachedFile, Loss
+from sim.files.page_cache import EVERYTHING, NOTHING, CachedFile, Loss
 from sim.files.vfs import OK
 
 if TYPE_CHECKING:

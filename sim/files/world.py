@@ -18,7 +18,7 @@ from fusee.store.checkpoint.transfer import CheckpointTransfer
 from fusee.store.location import FileLocation, MemoryLocation, file_of
 from fusee.store.validation import open_database
 from fusee.testing.world.seeds import stream
-from sim.files.places import VfsStores
+from sim.files.locations import VfsStores
 from sim.files.volume import Volume
 from sim.store.run_log import GROUP_ID
 from sim.store.world import Broken, KeptStore, quietly
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import OpNumber
     from fusee.engine.projection.fold import StoreState
     from fusee.log.superblock import Checkpoint
-    from sim.files.cached import Loss
+    from sim.files.page_cache import Loss
 
 
 class FileWorld(KeptStore):

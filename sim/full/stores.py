@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.testing.world.store_disk import StoreDisks
-    from sim.mortal import StoreProcess, StoreWorld
+    from sim.store_faults import StoreProcess, StoreWorld
 
 STUCK_US: Final = round((STORE_BEHIND_S_MAX + STORE_STUCK_S + 2) * 1e6)
 TIMES_US: Final = (400_000, 400_000, 3_000_000, 3_000_000, STUCK_US)

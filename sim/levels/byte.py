@@ -17,15 +17,15 @@ from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.world.seeds import stream
-from sim.byte.atlas import Atlas
-from sim.byte.comeback import bring_back
-from sim.byte.marks import MARKS
+from sim.byte.coverage import MARKS
+from sim.byte.damage_model import Atlas
+from sim.byte.directory_faults import LATER, STRUCTURES, tamper
 from sim.byte.plan import FAMILIES, draw_plan
+from sim.byte.process import Worker
 from sim.byte.repairs import cut_repair
-from sim.byte.structure import LATER, STRUCTURES, tamper
-from sim.byte.work import Worker
+from sim.byte.resurrected_frame import bring_back
 from sim.byte.world import Broken, World
-from sim.judging import judge
+from sim.verdicts import judge
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch

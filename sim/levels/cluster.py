@@ -19,20 +19,20 @@ from fusee.testing.world.fault_plan import POINTS, RandomPlan
 from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import stream
+from sim.cluster.bit_flips import NOISE_MARKS, Noise
+from sim.cluster.fault_plan import FAMILIES, FAULTS_S, TURMOIL, draw_timing, draw_weather
 from sim.cluster.group import WholeGroup
 from sim.cluster.growth import GROWTH_MARKS, draw_growth
-from sim.cluster.mishaps import MISHAP_MARKS, Mishaps
-from sim.cluster.noise import NOISE_MARKS, Noise
+from sim.cluster.operator_errors import MISHAP_MARKS, Mishaps
 from sim.cluster.starvation import STARVATION_MARKS, draw_starvation
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
-from sim.cluster.turmoil import Turmoil
-from sim.cluster.weather import FAMILIES, FAULTS_S, TURMOIL, draw_timing, draw_weather
+from sim.cluster.timed_faults import Turmoil
 from sim.files.stores import file_chances
-from sim.full.happened import HAPPENINGS, happened
-from sim.judging import is_cut_short
-from sim.mortal import STORE_MARKS
-from sim.protocol.calm import Calm
+from sim.full.coverage import HAPPENINGS, happened
+from sim.protocol.convergence import Calm
+from sim.store_faults import STORE_MARKS
+from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.programs import Author
 

@@ -15,7 +15,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.outcome import SeedOutcome
-from sim.files.cached import LOSSES
+from sim.files.page_cache import LOSSES
 from sim.files.volume import OPERATIONS
 from sim.files.world import FileWorld
 from sim.store.changes import change

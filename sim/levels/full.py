@@ -20,14 +20,14 @@ from fusee.testing.world.fault_plan import POINTS, Peace, RandomPlan
 from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
 from fusee.testing.world.seeds import stream
 from sim.files.stores import file_chances
-from sim.full.happened import HAPPENINGS, happened
+from sim.full.coverage import HAPPENINGS, happened
+from sim.full.crash_schedule import SpreadPlan
+from sim.full.fault_plan import FAMILIES, draw_weather
+from sim.full.observer import Witness, is_settled
 from sim.full.service import LoggingService
-from sim.full.spread import SpreadPlan
 from sim.full.stores import StoreTrouble
-from sim.full.weather import FAMILIES, draw_weather
-from sim.full.witness import Witness, is_settled
-from sim.judging import is_cut_short
-from sim.mortal import COMMIT_POINTS, STORE_MARKS, StoreWorld
+from sim.store_faults import COMMIT_POINTS, STORE_MARKS, StoreWorld
+from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.interpreter import workflows
 from sim.workloads.programs import Author

@@ -14,10 +14,10 @@ from fusee.testing.world.seeds import stream
 from sim.levels import protocol
 from sim.levels.protocol import Options, outcome_of
 from sim.log_damage import LOG_DAMAGE_MARKS
+from sim.protocol.disk_images import Platters, check_superblock
 from sim.protocol.outage import Outage
 from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.plan import draw_plan
-from sim.protocol.platters import Platters, check_superblock
 from sim.protocol.repairable_disk import RepairableDisk
 from sim.protocol.world import FAULTS_END_NS, PEACE_NS, World
 

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final
 from fusee.testing.world.outcome import SeedOutcome, Verdict
 from fusee.testing.world.seeds import stream
 from fusee.vr.log_selection import Diverged
-from sim.judging import judge
-from sim.protocol.broken import Broken
 from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.plan import draw_plan
+from sim.protocol.violation import Broken
 from sim.protocol.world import World
+from sim.verdicts import judge
 
 if TYPE_CHECKING:
     from sim.protocol.plan import Plan

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.ready import Rewrite
-from sim.protocol.broken import Broken
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch

@@ -17,9 +17,9 @@ from fusee.log.superblock import BatchId
 from fusee.vr.messages import NOTHING
 from fusee.vr.state import ReplicaStatus
 from sim.protocol import bounds
-from sim.protocol.broken import Broken
 from sim.protocol.format_levels import FormatLevels
 from sim.protocol.logs import Logs
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch

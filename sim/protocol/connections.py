@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.messages import Introduction, Reminder
-from sim.protocol.numbers import connect, number_of
+from sim.protocol.peer_numbers import connect, number_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

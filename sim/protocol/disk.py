@@ -23,7 +23,7 @@ from fusee.vr.ready import Duty, Install, Keep, ReadLog, Save, Stage, Write
 from fusee.vr.reconfig.members import MemberTable
 from fusee.vr.state import Limits, ProtocolTiming, ReplicaState, ReplicaStatus
 from fusee.vr.tail import Entry, LogTail, entry_of
-from sim.protocol.numbers import member_table
+from sim.protocol.peer_numbers import member_table
 from sim.protocol.store import MemberStore
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.reconfig.members import table_after
-from sim.protocol.broken import Broken
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch

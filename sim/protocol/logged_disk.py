@@ -21,10 +21,10 @@ from fusee.log.superblock import BatchId
 from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.testing.world.disk import Disk
 from fusee.vr.ready import Rewrite, Write
-from sim.protocol.broken import Broken
-from sim.protocol.described import held_by, said_by
 from sim.protocol.disk import GROUP, TIMING, Condition, Frame, MemberDisk, beginning_of
-from sim.protocol.numbers import member_table
+from sim.protocol.log_descriptions import held_by, said_by
+from sim.protocol.peer_numbers import member_table
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.quorum import quorum_size
-from sim.protocol.broken import Broken
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId

@@ -18,9 +18,9 @@ from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
-from sim.protocol.broken import Broken
 from sim.protocol.member import Member, Surrounding
 from sim.protocol.short_path import CheckedNode
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.seeds import stream
 from sim.protocol.disk import MemberDisk
-from sim.protocol.numbers import row_of
+from sim.protocol.peer_numbers import row_of
 
 if TYPE_CHECKING:
     from fusee.vr.reconfig.members import MemberTable

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.log_damage import damage_log
-from sim.protocol.beyond import WATCHED_NS, Beyond
+from sim.protocol.excess_damage import WATCHED_NS, Beyond
 from sim.protocol.oracle import stop_op
 
 if TYPE_CHECKING:

@@ -18,9 +18,9 @@ from fusee.log.segment import segment_name
 from fusee.log.superblock import BatchId
 from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.vr.ready import Install, Stage, Write
-from sim.protocol.broken import Broken
 from sim.protocol.disk import TIMING, Condition, Frame, MemberDisk
 from sim.protocol.logged_disk import CALLS_MAX, LoggedDisk
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from collections.abc import Callable

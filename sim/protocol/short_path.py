@@ -17,7 +17,7 @@ from fusee.node.group_node import GroupNode
 from fusee.vr.ready import Ready
 from fusee.vr.state import ReplicaStatus
 from fusee.vr.status import Cause
-from sim.protocol.broken import Broken
+from sim.protocol.violation import Broken
 
 if TYPE_CHECKING:
     from fusee.vr.replica import Replica

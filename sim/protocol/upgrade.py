@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.testing.world.seeds import stream
 from fusee.vr.announcements import readable_level
-from sim.protocol.numbers import number_of
+from sim.protocol.peer_numbers import number_of
 
 if TYPE_CHECKING:
     from sim.protocol.member import Member

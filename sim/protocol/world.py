@@ -20,17 +20,17 @@ from fusee.vr.messages import (
     encode,
 )
 from fusee.vr.ready import Write
-from sim.protocol.beyond import Beyond
+from sim.protocol.bit_rot import Decay
 from sim.protocol.bounds import left_over
-from sim.protocol.calm import Calm, Gathering
 from sim.protocol.checkers import Checkers
 from sim.protocol.connections import Connections
-from sim.protocol.decay import Decay
+from sim.protocol.convergence import Calm, Gathering
+from sim.protocol.excess_damage import Beyond
 from sim.protocol.links import Links
 from sim.protocol.member import Member
-from sim.protocol.numbers import number_for, receiver_of
 from sim.protocol.operator import Operator
-from sim.protocol.restored import Restored
+from sim.protocol.peer_numbers import number_for, receiver_of
+from sim.protocol.restored_disk import Restored
 from sim.protocol.upgrade import Upgrade
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ import argparse
 import sys
 from traceback import print_exc
 
+import sim.bug_injection
 import sim.bugs
-import sim.hook
 import sim.scenarios
-from sim.ending import ended, leave_at_once
-from sim.lacking import NotHere
+from sim.command_exit import ended, leave_at_once
+from sim.unsupported import NotHere
 
 KEPT, BROKEN, USAGE = 0, 1, 2
 
@@ -37,8 +37,8 @@ def main() -> int:
             print(f"sim.scenarios: there is no {name!r}: {', '.join(known)}", file=sys.stderr)
             return USAGE
     try:
-        finders = [sim.hook.install(bug) for bug in sim.bugs.load_all(given.bug)]
-    except (sim.bugs.UnknownBug, sim.hook.BugDoesNotFit) as error:
+        finders = [sim.bug_injection.install(bug) for bug in sim.bugs.load_all(given.bug)]
+    except (sim.bugs.UnknownBug, sim.bug_injection.BugDoesNotFit) as error:
         print(f"sim.scenarios: {error}", file=sys.stderr)
         return USAGE
     leave_at_once()

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from sim.protocol.disk import MemberDisk
 from sim.protocol.member import Member
-from sim.protocol.numbers import row_of
+from sim.protocol.peer_numbers import row_of
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.group_play import STEP_NS, STEPS_MAX, GroupPlay
 

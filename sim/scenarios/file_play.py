@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.seeds import stream
-from sim.files.cached import EVERYTHING, NOTHING, Loss
+from sim.files.page_cache import EVERYTHING, NOTHING, Loss
 from sim.files.world import FileWorld
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.store_play import SECOND_US

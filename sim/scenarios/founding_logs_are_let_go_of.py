@@ -8,7 +8,7 @@ from fusee.io.wal.bootstrap import found_group
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from sim.protocol.logged_disk import LoggedDisk
-from sim.protocol.numbers import member_table
+from sim.protocol.peer_numbers import member_table
 from sim.scenarios.groups_are_founded_on_a_log import write_alone
 from sim.scenarios.member_play import MemberPlay
 

@@ -24,7 +24,7 @@ from fusee.vr.messages import Message
 from sim.protocol.checkers import Checkers
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.member import Member
-from sim.protocol.numbers import connect, number_for, receiver_of
+from sim.protocol.peer_numbers import connect, number_for, receiver_of
 from sim.protocol.plan import draw_plan
 from sim.scenarios import ScenarioFailed
 

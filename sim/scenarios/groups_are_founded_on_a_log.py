@@ -12,7 +12,7 @@ from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from sim.protocol.disk import GROUP
 from sim.protocol.logged_disk import SIZES, InlineSubmitter, LoggedDisk
-from sim.protocol.numbers import member_table
+from sim.protocol.peer_numbers import member_table
 from sim.scenarios.group_play import GroupPlay
 
 BATCHES = 7

@@ -4,7 +4,7 @@ acknowledges does not count before it has heard what is remembered of it."""
 from __future__ import annotations
 
 from fusee.vr.messages import Reminder
-from sim.protocol.restored import copy_of
+from sim.protocol.restored_disk import copy_of
 from sim.scenarios.group_play import GroupPlay
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sim.protocol.restored import copy_of
+from sim.protocol.restored_disk import copy_of
 from sim.scenarios.older_copies_are_noticed import Behind
 
 

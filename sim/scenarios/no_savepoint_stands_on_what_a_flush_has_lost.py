@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sim.files.cached import EVERYTHING
+from sim.files.page_cache import EVERYTHING
 from sim.scenarios.file_play import FilePlay
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.messages import Batches, DoViewChange, LogRange, Prepare
-from sim.protocol.restored import copy_of
+from sim.protocol.restored_disk import copy_of
 from sim.scenarios.group_play import GroupPlay
 
 if TYPE_CHECKING:

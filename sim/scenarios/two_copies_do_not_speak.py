@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sim.protocol.member import Member
-from sim.protocol.restored import copy_of
+from sim.protocol.restored_disk import copy_of
 from sim.scenarios.group_play import GroupPlay
 
 

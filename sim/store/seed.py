@@ -10,8 +10,8 @@ from fusee.testing.world.coverage import Marks
 from fusee.testing.world.outcome import SeedOutcome, Verdict
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.trace import Trace
-from sim.judging import judge
 from sim.store.world import Broken
+from sim.verdicts import judge
 
 if TYPE_CHECKING:
     from sim.store.world import KeptStore

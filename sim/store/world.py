@@ -20,7 +20,7 @@ from fusee.testing.world.scheduler import Scheduler
 from fusee.testing.world.store_disk import StoreDisk
 from fusee.testing.world.threads import SimBackgroundJob
 from sim.store.run_log import GROUP_ID, RunLog
-from sim.store.truth import leftovers, unfindable, untrue
+from sim.store.store_checker import leftovers, unfindable, untrue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence

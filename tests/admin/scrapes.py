@@ -11,7 +11,7 @@ from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
 from fusee.base.measurements import DiskUsage, Measurements
 from tests.node.groups import Group
-from tests.node.looks import vitals
+from tests.node.status_views import vitals
 
 
 class Scrape:

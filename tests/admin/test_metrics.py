@@ -15,10 +15,10 @@ from fusee.admin.health.checks import Stage, Vitals
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
+from tests.admin.health.test_checks import vitals_of
 from tests.admin.scrapes import knowing_everything, scrape
-from tests.admin.test_health import vitals_of
 from tests.node.groups import Group
-from tests.node.looks import look, vitals
+from tests.node.status_views import look, vitals
 
 ROOT = Path(__file__).parents[2]
 NAMES = {metric.name for metric in (*CATALOGUE, *WORK_METRICS, *HISTOGRAMS)}

@@ -11,7 +11,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from tests.support.call_counts import CallCounts, counted_calls
-from tests.support.counting import count_up
+from tests.support.counter_app import count_up
 from tests.support.virtual_time import run_in_virtual_time
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.testing import Replayer
-from tests.support.trimmed import founded, trim
+from tests.support.trimmed_directories import founded, trim
 
 go = Signal[None]("go")
 

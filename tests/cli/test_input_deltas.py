@@ -9,7 +9,7 @@ import pytest
 
 from fusee import Engine
 from fusee.testing import Replayer
-from tests.embed.test_input_deltas import TURNS, chat, message
+from tests.embed.steps.test_input_deltas import TURNS, chat, message
 from tests.support.aio import in_loop
 
 

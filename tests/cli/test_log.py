@@ -13,8 +13,8 @@ from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Member
 from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
-from tests.node.test_offline import fill
-from tests.support.trimmed import killed, trim
+from tests.offline.test_directory import fill
+from tests.support.trimmed_directories import killed, trim
 
 
 def facts_of(fusee, directory):

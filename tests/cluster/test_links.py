@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 
 import msgspec
 
+from cluster.local.layout import plain_places
 from cluster.local.links import Links
-from cluster.local.places import plain_places
 from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import Purpose, hello_of
 from tests.support.aio import in_loop

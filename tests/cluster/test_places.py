@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from cluster.local.places import plain_places
+from cluster.local.layout import plain_places
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux keeps ports so")
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from cluster.local.__main__ import SOCKET, serve, short, tell
+from cluster.local.commands import NoSuchVerb, Verbs
 from cluster.local.group import Group
 from cluster.local.links import Links
-from cluster.local.verbs import NoSuchVerb, Verbs
 from tests.support.aio import in_loop
 
 

@@ -14,7 +14,7 @@ import math
 from collections.abc import AsyncIterator
 
 from fusee import Context, workflow
-from tests.support.worlds import opened
+from tests.support.memory_worlds import opened
 
 
 async def echo(text: str) -> str:

@@ -10,8 +10,8 @@ import pytest
 from tests.compat.asyncio_corners import WORKFLOWS
 from tests.compat.record_fixture import FIXTURES
 from tests.support.aio import in_loop
+from tests.support.memory_worlds import opened
 from tests.support.prefixes import crash_at_every_point
-from tests.support.worlds import opened
 
 NEW_RESULTS = {
     "timeout_meets_error": "escalated",

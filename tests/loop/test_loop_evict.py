@@ -12,7 +12,7 @@ import pytest
 
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.evict import Evicted
-from tests.support.evicting import Log, Saga, ctx_call, evict
+from tests.support.eviction import Log, Saga, ctx_call, evict
 from tests.support.loop_host import Run, this_loop
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.support.evicting import Saga, ctx_call, evict
+from tests.support.eviction import Saga, ctx_call, evict
 from tests.support.loop_host import Run, this_loop
 
 if TYPE_CHECKING:

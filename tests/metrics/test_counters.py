@@ -19,7 +19,7 @@ from sim.scenarios.role_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop
 from tests.support.clusters import replicas
-from tests.support.counting import add_one, count_up
+from tests.support.counter_app import add_one, count_up
 from tests.support.held_writes import SlowDisk
 from tests.support.virtual_time import run_in_virtual_time
 

@@ -8,8 +8,8 @@ from fusee.admin.status.candidates import candidates_of, loss_of
 from fusee.admin.status.evaluate import judge
 from fusee.wire.admin_messages import PeerReport
 from tests.node.groups import Group
-from tests.node.looks import look
-from tests.support.standings import heard, standing
+from tests.node.status_views import look
+from tests.support.replica_statuses import heard, standing
 
 
 def may_be_lost(view):

@@ -12,7 +12,7 @@ import pytest
 from fusee.engine.commit_log import Following, Leading, Stopped
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
-from tests.embed.test_few_threads import no_more_threads
+from tests.embed.lifecycle.test_few_threads import no_more_threads
 from tests.support.aio import in_loop
 from tests.support.node_threads import SHARD, Member, group, primary
 from tests.support.threads import NewThreads

@@ -8,14 +8,14 @@ from dataclasses import replace
 
 import pytest
 
+import sim.bug_injection
 import sim.bugs
-import sim.hook
 import sim.levels
 import sim.scenarios
+from sim.bug_table import Row, notice, play_scenario, table, verdict_of
 from sim.bugs import Bug
-from sim.bugtable import Row, notice, play_scenario, table, verdict_of
 from sim.files import vfs
-from tests.support.lacking import skipped_if_not_here
+from tests.support.unsupported import skipped_if_not_here
 
 BUGS = sim.bugs.names()
 CHECKERS = sim.bugs.names(checkers=True)
@@ -45,7 +45,7 @@ def g() -> int:
 def test_every_bug_fits_the_product(name):
     bug = sim.bugs.load(name)
 
-    sim.hook.check_fits(bug)
+    sim.bug_injection.check_fits(bug)
     assert bug.scenario in sim.scenarios.names()
     assert bug.level in sim.levels.names()
     assert bug.description.endswith(".")
@@ -73,21 +73,21 @@ def test_there_are_enough_bugs():
 
 
 def test_a_fragment_is_replaced():
-    assert "return 2" in sim.hook.changed_source(TOY, SOURCE, "toy.py")
+    assert "return 2" in sim.bug_injection.changed_source(TOY, SOURCE, "toy.py")
 
 
 @pytest.mark.parametrize(("fragment", "count"), [("return 5", 0), ("return", 2)])
 def test_a_fragment_that_does_not_match_once_names_the_files(fragment, count):
     said = f"sim/bugs/toy.py: FRAGMENT matches {count} times in toy.py"
-    with pytest.raises(sim.hook.BugDoesNotFit, match=said):
-        sim.hook.changed_source(replace(TOY, fragment=fragment), SOURCE, "toy.py")
+    with pytest.raises(sim.bug_injection.BugDoesNotFit, match=said):
+        sim.bug_injection.changed_source(replace(TOY, fragment=fragment), SOURCE, "toy.py")
 
 
 def test_a_function_is_replaced_with_its_decorators():
     bug = replace(TOY, function="A.f", instead="\ndef f(self) -> int:\n    return 7\n")
     namespace: dict = {}
 
-    changed = sim.hook.changed_source(bug, SOURCE, "toy.py")
+    changed = sim.bug_injection.changed_source(bug, SOURCE, "toy.py")
 
     exec(compile(changed, "toy.py", "exec"), namespace)
     assert "staticmethod" not in changed
@@ -96,24 +96,26 @@ def test_a_function_is_replaced_with_its_decorators():
 
 
 def test_a_function_that_is_not_there_names_the_files():
-    with pytest.raises(sim.hook.BugDoesNotFit, match=r"FUNCTION A.h is there 0 times in toy.py"):
-        sim.hook.changed_source(replace(TOY, function="A.h"), SOURCE, "toy.py")
+    with pytest.raises(
+        sim.bug_injection.BugDoesNotFit, match=r"FUNCTION A.h is there 0 times in toy.py"
+    ):
+        sim.bug_injection.changed_source(replace(TOY, function="A.h"), SOURCE, "toy.py")
 
 
 def test_a_bug_that_comes_too_late_is_refused():
-    with pytest.raises(sim.hook.BugDoesNotFit, match="is imported already"):
-        sim.hook.install(replace(TOY, module="sim.hook"))
+    with pytest.raises(sim.bug_injection.BugDoesNotFit, match="is imported already"):
+        sim.bug_injection.install(replace(TOY, module="sim.bug_injection"))
 
 
 def test_a_bug_for_no_module_is_refused():
-    with pytest.raises(sim.hook.BugDoesNotFit, match=r"there is no module fusee\.nothing"):
-        sim.hook.check_fits(replace(TOY, module="fusee.nothing"))
+    with pytest.raises(sim.bug_injection.BugDoesNotFit, match=r"there is no module fusee\.nothing"):
+        sim.bug_injection.check_fits(replace(TOY, module="fusee.nothing"))
 
 
 def test_a_bug_that_does_not_compile_is_refused():
     bug = replace(TOY, module="fusee.base.checksum", fragment="def hash128(", instead="def (")
-    with pytest.raises(sim.hook.BugDoesNotFit, match="does not compile"):
-        sim.hook.check_fits(bug)
+    with pytest.raises(sim.bug_injection.BugDoesNotFit, match="does not compile"):
+        sim.bug_injection.check_fits(bug)
 
 
 def test_no_bug_has_the_name_of_another():

@@ -15,7 +15,7 @@ from fusee.testing.world.device import SimDevice
 from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
 from sim.cluster.snapshots import Snapshot
-from sim.protocol.calm import Calm
+from sim.protocol.convergence import Calm
 from sim.protocol.disk import GROUP
 from sim.scenarios.cluster_play import ClusterPlay
 

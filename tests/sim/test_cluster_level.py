@@ -13,7 +13,7 @@ import pytest
 from fusee.testing.world.outcome import Verdict
 from fusee.testing.world.scheduler import START_US, Scheduler
 from sim.cluster.loops import ThreadLoop
-from sim.cluster.reigns import Reigns
+from sim.cluster.primary_checker import Reigns
 from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
 from sim.cluster.uptime import Uptime
 from sim.levels import cluster

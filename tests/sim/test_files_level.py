@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sim.files import vfs
-from sim.files.cached import EVERYTHING, NOTHING, SECTOR_BYTES, CachedFile, Loss
+from sim.files.page_cache import EVERYTHING, NOTHING, SECTOR_BYTES, CachedFile, Loss
 from sim.levels import files
-from tests.support.lacking import skipped_if_not_here
+from tests.support.unsupported import skipped_if_not_here
 
 CHANGES = st.lists(st.tuples(st.integers(0, 2000), st.none() | st.binary(min_size=1)), max_size=8)
 

@@ -9,7 +9,7 @@ import pytest
 
 from sim.files import vfs
 from sim.levels import cluster, full
-from tests.support.lacking import skipped_if_not_here
+from tests.support.unsupported import skipped_if_not_here
 
 pytestmark = pytest.mark.slow
 

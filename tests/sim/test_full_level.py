@@ -18,7 +18,7 @@ from fusee.testing.client import SimEngine
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.outcome import Verdict
 from fusee.testing.world.world import Watcher, World
-from sim.full.happened import HAPPENINGS, happened
+from sim.full.coverage import HAPPENINGS, happened
 from sim.levels import cluster, full
 from sim.levels.full import Options
 from tests.testing.test_findings import go, waits

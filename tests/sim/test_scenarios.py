@@ -9,7 +9,7 @@ from sim.scenarios import ScenarioFailed
 from sim.scenarios.log_play import LogPlay
 from sim.scenarios.play import Play
 from sim.scenarios.results_are_recorded_before_they_are_used import Chain
-from tests.support.lacking import skipped_if_not_here
+from tests.support.unsupported import skipped_if_not_here
 
 STAYS = {"overdue_timers_fire_in_order": pytest.mark.stays("how soon a run goes on")}
 NAMES = [pytest.param(name, marks=STAYS.get(name, ())) for name in sim.scenarios.names()]

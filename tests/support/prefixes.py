@@ -15,7 +15,7 @@ import fusee
 from fusee.embed.engine import Engine
 from fusee.engine.run_state import RunState
 from fusee.sdk.workflow import Workflow
-from tests.support.worlds import Log, World, completed_steps, opened
+from tests.support.memory_worlds import Log, World, completed_steps, opened
 
 Drive = Callable[[Engine], Awaitable[Any]]
 

@@ -23,7 +23,7 @@ from fusee.runtime.backends.standalone import assemble_on
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.location import FileLocation
-from tests.support.worlds import MORNING_US
+from tests.support.memory_worlds import MORNING_US
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -12,10 +12,10 @@ from tests.testing.test_docs import PAGE, ROOT, programs
 
 PLANTED = """
 import sys
-import sim.bugs, sim.hook
+import sim.bugs, sim.bug_injection
 
 for bug in sim.bugs.load_all(sys.argv[1]):
-    sim.hook.install(bug)
+    sim.bug_injection.install(bug)
 
 import pytest
 

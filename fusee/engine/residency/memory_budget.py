@@ -23,8 +23,8 @@ TURN_BYTES = 50
 """What a run and each of its turns take besides the bytes of its journal."""
 CODE_BYTES = 4_500
 OPERATION_BYTES = 1_500
-"""What its code takes, and each operation that this waits for. `tests/embed/test_memory_budget.py`
-compares such sums with what is taken."""
+"""What its code takes, and each operation that this waits for.
+`tests/embed/lifecycle/test_memory_budget.py` compares such sums with what is taken."""
 COPIES = 2
 """Of what journals hold there is more in memory: inputs, signals, values that code keeps."""
 WAITING_BYTES = RUN_BYTES + CODE_BYTES + OPERATION_BYTES

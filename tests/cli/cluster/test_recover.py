@@ -1,0 +1,74 @@
+"""`fusee cluster recover`, `new-id` and `decide` refuse what makes no sense."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.support.trimmed_directories import founded, killed, trim
+
+
+def runs_in(fusee, directory):
+    return json.loads(fusee("runs", "list", "--dir", directory, "-o", "json").stdout)["runs"]
+
+
+def test_a_copy_has_the_same_runs_and_another_identity(fusee, shop_dir, tmp_path):
+    new = tmp_path / "copy"
+    copied = fusee("cluster", "new-id", shop_dir, "--to", new, "-o", "json")
+    assert copied.exit_code == 0, copied.stderr
+    assert runs_in(fusee, new) == runs_in(fusee, shop_dir)
+    again = fusee("cluster", "new-id", new, "--to", tmp_path / "another", "-o", "json")
+    assert json.loads(again.stdout)["id"] != json.loads(copied.stdout)["id"]
+    assert runs_in(fusee, tmp_path / "another") == runs_in(fusee, shop_dir)
+
+
+def test_a_copy_of_what_only_the_run_store_has_is_whole(fusee, shop_dir, tmp_path):
+    runs = runs_in(fusee, shop_dir)
+    trim(shop_dir)
+    copied = fusee("cluster", "new-id", shop_dir, "--to", tmp_path / "copy")
+    assert copied.exit_code == 0, copied.stderr
+    assert runs_in(fusee, tmp_path / "copy") == runs
+
+
+def test_a_lost_group_whose_log_was_let_go_of_goes_on_with_any_run_store(fusee, shop_dir, tmp_path):
+    runs = runs_in(fusee, shop_dir)
+    trim(shop_dir)
+    founded(shop_dir)
+    clone = killed(shop_dir, tmp_path / "clone")
+
+    shown = fusee("cluster", "recover", shop_dir)
+    assert (shown.exit_code, "kept: all that" in shown.stdout) == (5, True), shown.stderr
+
+    (shop_dir / "runs.db").unlink()
+    options = ("--accept-data-loss", "--to", tmp_path / "new")
+    refused = fusee("cluster", "recover", shop_dir, *options)
+    assert (refused.exit_code, "runs.db cannot be used" in refused.stderr) == (5, True)
+    assert not (tmp_path / "new").exists()
+
+    recovered = fusee("cluster", "recover", shop_dir, clone, *options)
+    assert recovered.exit_code == 0, recovered.stderr
+    assert runs_in(fusee, tmp_path / "new") == runs
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "text"),
+    [
+        (("recover",), 2, "Missing argument"),
+        (("recover", "HERE", "--accept-data-loss"), 2, "--to NEWDIR belong together"),
+        (("recover", "HERE", "--to", "NEW"), 2, "--to NEWDIR belong together"),
+        (("recover", "HERE"), 5, "belongs to an engine that runs alone"),
+        (("recover", "NEW"), 9, "does not exist"),
+        (("recover", "HERE", "--to", "HERE", "--accept-data-loss"), 5, "is there already"),
+        (("new-id", "HERE"), 2, "Missing option"),
+        (("new-id", "NEW", "--to", "NEW"), 9, "does not exist"),
+        (("new-id", "HERE", "--to", "HERE"), 5, "is there already"),
+        (("decide", "--seed", "x", "--drop-op", "7"), 2, "--accept-data-loss belong together"),
+        (("decide", "--dir", "HERE"), 9, "belongs to an engine that runs alone"),
+    ],
+)
+def test_bad_input_is_refused_by_name(fusee, shop_dir, tmp_path, arguments, code, text):
+    places = {"HERE": shop_dir, "NEW": tmp_path / "new"}
+    result = fusee("cluster", *(places.get(one, one) for one in arguments))
+    assert (result.exit_code, text in result.stderr) == (code, True), result.stderr
+    assert not (tmp_path / "new").exists()

@@ -1,0 +1,95 @@
+"""When the pump stays in one iteration, and when it returns to the event loop (SP-1, SP-2)."""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+import pytest
+
+from fusee import Context, Engine, workflow
+from fusee.base.limits import TURNS_PER_ITERATION_MAX
+from fusee.runtime.pump import WRITE_TURNS
+from tests.support.aio import spin
+from tests.support.counter_app import count_up
+from tests.support.virtual_time import run_in_virtual_time
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+WRITES_MAX = 1 + TURNS_PER_ITERATION_MAX // (1 + WRITE_TURNS)
+
+
+async def writes_by_pass(engine: Engine, steps: int) -> list[int]:
+    """Run a chain; return how many batches were written between each two passes of the loop."""
+    node = engine.life.assembly.node
+    running = asyncio.create_task(engine.run(count_up, "chain", steps))
+    written = [node.batches_written]
+    while not running.done():
+        await asyncio.sleep(0)
+        written.append(node.batches_written)
+    assert running.result() == steps
+    return [after - before for before, after in pairwise(written)]
+
+
+def test_a_chain_makes_several_writes_in_an_iteration_but_lets_the_loop_turn(tmp_path: Path):
+    writes = run_in_virtual_time(lambda engine: writes_by_pass(engine, 100), tmp_path, count_up)
+
+    assert 1 < max(writes) <= WRITES_MAX
+
+
+def test_the_caller_of_start_is_answered_after_one_write(tmp_path: Path):
+    async def start(engine: Engine) -> int:
+        await engine.start(count_up, "chain", 100)
+        return engine.life.assembly.node.batches_written
+
+    assert run_in_virtual_time(start, tmp_path, count_up) == 1
+
+
+def test_a_chain_returns_to_the_loop_after_each_write_while_another_step_waits(tmp_path: Path):
+    @workflow
+    async def naps(ctx: Context) -> None:
+        await ctx.step(asyncio.sleep, 1)
+
+    async def beside_a_step(engine: Engine) -> list[int]:
+        run = await engine.start(naps, "naps")
+        writes = await writes_by_pass(engine, 100)
+        await run.result()
+        return writes
+
+    assert max(run_in_virtual_time(beside_a_step, tmp_path, count_up, naps)) == 1
+
+
+def test_under_load_several_iterations_share_a_write(tmp_path: Path):
+    async def burst(engine: Engine) -> int:
+        await asyncio.gather(*(engine.run(count_up, f"{n}", 3) for n in range(1000)))
+        return engine.life.assembly.node.batches_written
+
+    assert run_in_virtual_time(burst, tmp_path, count_up) < 4000 / TURNS_PER_ITERATION_MAX / 2
+
+
+@pytest.mark.parametrize(("answers", "at_once"), [(False, 1), (True, 0)])
+def test_a_reported_commit_is_followed_by_an_iteration_at_once_unless_it_answers_a_caller(
+    tmp_path: Path, answers: bool, at_once: int
+):
+    async def report(engine: Engine) -> tuple[int, int]:
+        pump, core = engine.life.pump, engine.life.core
+        await spin()
+        before = pump.iterations
+        pump.run_after(setattr, core, "has_answered", answers)
+        in_the_callback = pump.iterations - before
+        await spin()
+        return in_the_callback, pump.iterations - before
+
+    assert run_in_virtual_time(report, tmp_path) == (at_once, 1)
+
+
+def test_the_pump_goes_on_after_a_report_that_raises(tmp_path: Path):
+    async def report(engine: Engine) -> int:
+        await spin()
+        with pytest.raises(ValueError, match="invalid literal"):
+            engine.life.pump.run_after(int, "x")
+        return await engine.run(count_up, "after", 2)
+
+    assert run_in_virtual_time(report, tmp_path, count_up) == 2

@@ -1,0 +1,21 @@
+"""What this Python cannot simulate is skipped, with the reason."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import pytest
+
+from sim.unsupported import NotHere
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+@contextmanager
+def skipped_if_not_here() -> Iterator[None]:
+    try:
+        yield
+    except NotHere as lacking:
+        pytest.skip(str(lacking))
