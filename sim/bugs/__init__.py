@@ -21,9 +21,10 @@ the product, so that a bug can be put in first.
 from __future__ import annotations
 
 import importlib
-import pkgutil
 from dataclasses import dataclass
 from typing import Any
+
+from sim.discovery import modules_by_name
 
 CHECKERS = "checkers."
 
@@ -51,22 +52,23 @@ class UnknownBug(Exception):
 
 def names(*, checkers: bool = False) -> list[str]:
     """Return the names of all bugs of the product, or of the checkers."""
-    if checkers:
-        package: Any = importlib.import_module(f"{__name__}.checkers")
-        return sorted(CHECKERS + module.name for module in pkgutil.iter_modules(package.__path__))
-    return sorted(
-        module.name
-        for module in pkgutil.iter_modules(__path__)
-        if not module.ispkg and not module.name.startswith("_")
-    )
+    return sorted(name for name in _modules() if name.startswith(CHECKERS) == checkers)
+
+
+def _modules() -> dict[str, str]:
+    """Map each bug's name to its module. Only the bugs of the checkers have a prefix."""
+    return {
+        CHECKERS + name if module.startswith(f"{__name__}.{CHECKERS}") else name: module
+        for name, module in modules_by_name(__name__, __path__[0]).items()
+    }
 
 
 def load(name: str) -> Bug:
     """Read one bug. Raises `UnknownBug`."""
-    try:
-        module: Any = importlib.import_module(f"{__name__}.{name}")
-    except ModuleNotFoundError:
-        raise UnknownBug(f"there is no bug {name!r}; see python -m sim.bugs --list") from None
+    found = _modules().get(name)
+    if found is None:
+        raise UnknownBug(f"there is no bug {name!r}; see python -m sim.bugs --list")
+    module: Any = importlib.import_module(found)
     try:
         function = getattr(module, "FUNCTION", "")
         return Bug(

@@ -16,31 +16,8 @@ from __future__ import annotations
 
 import importlib
 import inspect
-import pkgutil
 
-MACHINERY = {
-    "__main__",
-    "apps",
-    "checkpoint_play",
-    "cluster_play",
-    "epoch_play",
-    "file_play",
-    "group_play",
-    "hurt_play",
-    "log_play",
-    "member_play",
-    "node_play",
-    "pause_play",
-    "play",
-    "repair_play",
-    "role_group",
-    "role_line",
-    "role_play",
-    "script",
-    "script_device",
-    "store_play",
-    "upgrade_play",
-}
+from sim.discovery import modules_by_name
 
 
 class ScenarioFailed(Exception):
@@ -49,12 +26,12 @@ class ScenarioFailed(Exception):
 
 def names() -> list[str]:
     """Return the names of all scenarios."""
-    return sorted(m.name for m in pkgutil.iter_modules(__path__) if m.name not in MACHINERY)
+    return sorted(modules_by_name(__name__, __path__[0]))
 
 
 def run(name: str) -> None:
     """Play one scenario. Raises `ScenarioFailed`, or whatever broke."""
-    module = importlib.import_module(f"{__name__}.{name}")
+    module = importlib.import_module(modules_by_name(__name__, __path__[0])[name])
     (parameter,) = inspect.signature(module.play, eval_str=True).parameters.values()
     play = parameter.annotation()
     module.play(play)

@@ -9,7 +9,7 @@ from fusee.record.kinds import OpKind, Scheduled, Started
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
-from sim.scenarios.role_group import Group, Seat
+from sim.harness.engine_group import Group, Seat
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.engine.test_roles import core_of
 

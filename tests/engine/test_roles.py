@@ -32,10 +32,10 @@ from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.checkers.rebuilt_state import compare
 from fusee.testing.replay.worker import NothingRuns
-from sim.scenarios.a_deposed_engine_is_as_rebuilt import Orders
-from sim.scenarios.role_group import Group, Seat
-from sim.scenarios.role_play import RolePlay
-from sim.scenarios.runs_continue_without_a_gap import Relay
+from sim.harness.engine_group import Group, Seat
+from sim.harness.roles import RolePlay
+from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders
+from sim.scenarios.engine.runs_continue_without_a_gap import Relay
 from sim.store.run_log import GROUP_ID, RunLog
 
 IDS = ("a", "b", "c")

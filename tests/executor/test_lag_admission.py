@@ -9,7 +9,7 @@ from collections.abc import Callable
 import fusee
 from fusee import Context
 from fusee.executor.lag_admission import BURST, LAG_NS_MAX, LagAdmission
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 

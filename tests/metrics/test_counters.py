@@ -15,7 +15,7 @@ from fusee.admin.health.pages import page_of
 from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
 from fusee.engine.meter import SAMPLES_MAX
 from fusee.store.search.executor import SearchExecutor
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop
 from tests.support.clusters import replicas

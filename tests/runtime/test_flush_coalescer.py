@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.runtime.flush_coalescer import GATHER_NS, FlushCoalescer
-from sim.scenarios.cluster_play import ClusterPlay
+from sim.harness.cluster import ClusterPlay
 from tests.node.groups import Times
 
 iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0, 2 * GATHER_NS))

@@ -13,8 +13,8 @@ from fusee.store.checkpoint.export import checkpoint_at
 from fusee.testing.world.fault_plan import Peace
 from fusee.testing.world.world import Settings
 from sim.cluster.stores import STORE_POINTS
+from sim.harness.unreadable_batch import HurtPlay, log_of
 from sim.scenarios import ScenarioFailed
-from sim.scenarios.hurt_play import HurtPlay, log_of
 
 pytestmark = pytest.mark.slow
 TINY = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=2 * KIB)

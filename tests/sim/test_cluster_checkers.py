@@ -15,9 +15,9 @@ from fusee.testing.world.device import SimDevice
 from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
 from sim.cluster.snapshots import Snapshot
+from sim.harness.cluster import ClusterPlay
 from sim.protocol.convergence import Calm
 from sim.protocol.disk import GROUP
-from sim.scenarios.cluster_play import ClusterPlay
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -11,14 +11,14 @@ from fusee.log import superblock
 from fusee.log.batch import build_batch
 from fusee.log.segment import segment_name
 from fusee.vr.messages import PrepareOk
+from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.protocol import GroupPlay, LoggedPlay
+from sim.harness.reconfig import EpochPlay
 from sim.protocol.bounds import check_queues, left_over
 from sim.protocol.convergence import VIEWS_MAX, Gathering
 from sim.protocol.disk import GROUP, Frame
 from sim.protocol.disk_images import check_superblock
 from sim.protocol.violation import Broken
-from sim.scenarios.checkpoint_play import CheckpointPlay
-from sim.scenarios.epoch_play import EpochPlay
-from sim.scenarios.group_play import GroupPlay, LoggedPlay
 
 
 def led(play: GroupPlay, batches: int = 2) -> tuple[int, int, int]:

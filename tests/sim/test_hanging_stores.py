@@ -7,7 +7,7 @@ import pytest
 from fusee.base.limits import STORE_BEHIND_S_MAX
 from fusee.runtime.tick_scheduler import DELAY_S
 from sim.cluster.process import ReplicaProcess
-from sim.scenarios.cluster_play import ClusterPlay
+from sim.harness.cluster import ClusterPlay
 
 pytestmark = pytest.mark.slow
 

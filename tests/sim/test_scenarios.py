@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 import sim.scenarios
+from sim.harness.engine import Play
+from sim.harness.standalone_log import LogPlay
 from sim.scenarios import ScenarioFailed
-from sim.scenarios.log_play import LogPlay
-from sim.scenarios.play import Play
-from sim.scenarios.results_are_recorded_before_they_are_used import Chain
+from sim.scenarios.engine.results_are_recorded_before_they_are_used import Chain
 from tests.support.unsupported import skipped_if_not_here
 
 STAYS = {"overdue_timers_fire_in_order": pytest.mark.stays("how soon a run goes on")}

@@ -15,7 +15,7 @@ from opentelemetry.sdk.trace.sampling import Decision, StaticSampler
 
 from fusee import Context, Engine, step, workflow
 from fusee.runtime.service_list import TelemetryService
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, spin, until
 from tests.telemetry.app import go, order
 

@@ -32,7 +32,7 @@ from fusee.base.limits import (
 )
 from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX
 from fusee.sdk.workflow import Workflow
-from sim.scenarios.role_group import Group, Seat
+from sim.harness.engine_group import Group, Seat
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, spin, until
 
 go = Signal[str]("go")

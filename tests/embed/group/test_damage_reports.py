@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 from fusee.log import superblock
-from sim.scenarios.cluster_play import ClusterPlay
+from sim.harness.cluster import ClusterPlay
 
 
 def test_a_bad_copy_of_the_superblock_is_reported_by_the_replica_that_repaired_it():

@@ -17,9 +17,9 @@ from fusee.base.errors import RetriesExhausted
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
 from fusee.wire.calls import StepAttempt, StepOutcome
-from sim.scenarios.finished_work_counts import Jobs
-from sim.scenarios.role_group import Group, Seat
-from sim.scenarios.role_play import RolePlay
+from sim.harness.engine_group import Group, Seat
+from sim.harness.roles import RolePlay
+from sim.scenarios.engine.finished_work_counts import Jobs
 from tests.support.aio import in_loop, until
 
 

@@ -12,7 +12,7 @@ import fusee
 from fusee import Context
 from fusee.sdk.workflow import Workflow
 from fusee.wire.admin_messages import InterruptedStep
-from sim.scenarios.role_group import Group, Seat
+from sim.harness.engine_group import Group, Seat
 from tests.support.aio import in_loop
 from tests.support.steps import Held
 

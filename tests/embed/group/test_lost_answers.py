@@ -12,7 +12,7 @@ from fusee.base.errors import EngineStopped, OutcomeUnknown
 from fusee.base.limits import CALLS_AWAY_MAX, WAITING_CALLS_MAX
 from fusee.client.retry_queue import TRIES_MAX
 from fusee.engine.commit_log import Pressure
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.embed.group.test_calls import go, renamed, speaker, three, waiter
 from tests.support.aio import in_loop, spin, until
 

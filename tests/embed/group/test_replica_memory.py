@@ -8,7 +8,7 @@ import gc
 from fusee import Context, workflow
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
-from sim.scenarios.role_group import Group, Seat
+from sim.harness.engine_group import Group, Seat
 from tests.support.aio import in_loop
 
 IMPATIENT = Environment(park_after_s=0.0)

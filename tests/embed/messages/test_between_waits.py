@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from fusee import EngineStopped
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.embed.runs.test_delete import go, opened, relay
 from tests.support.aio import in_loop, until
 

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from fusee import Context, EngineConfig, Signal, UnknownWorkflow, workflow
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.support.aio import in_loop
 
 note = Signal[str]("note")

@@ -20,7 +20,7 @@ import fusee
 from fusee import Context, Engine, Retry, Signal, current_step
 from fusee.base.errors import EncodeError, StepCancelled, StepTimeout
 from fusee.testing import Faults, Simulator
-from sim.scenarios.role_group import Group
+from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, run_on
 from tests.support.children import environment
 

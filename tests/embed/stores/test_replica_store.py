@@ -17,7 +17,7 @@ from fusee.store.checkpoint.export import checkpoint_at
 from fusee.store.location import file_of
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
-from sim.scenarios.role_group import Group, Seat
+from sim.harness.engine_group import Group, Seat
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.embed.stores.test_damaged_stores import garble_index
 from tests.engine.test_roles import core_of

@@ -1,0 +1,54 @@
+"""A play in which run stores make checkpoints, and logs are let go of.
+
+    play.mark(leader, 3)             three batches and a mark; every run store comes to it
+    play.let_go(leader)              marks until the logs of all who are there begin later
+
+Members keep nothing in memory that is decided: who is late asks the disks.
+"""
+
+from __future__ import annotations
+
+from fusee.vr.checkpoint.store_duties import Made
+from sim.harness.protocol import GroupPlay
+from sim.scenarios import ScenarioFailed
+
+MARKS_MAX = 8
+
+
+class CheckpointPlay(GroupPlay):
+    """Three members whose stores go on as fast as the script lets them."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.form(3, kept=0)
+
+    def mark(self, slot: int, count: int = 1) -> int:
+        """Let a primary order batches and a mark; return the op of the mark."""
+        self.decide(slot, count)
+        if not self.members[slot].mark():
+            raise ScenarioFailed(f"member {slot} orders nothing")
+        op = self.members[slot].state.head_op
+        self.pass_time(30)
+        return op
+
+    def let_go(self, slot: int) -> int:
+        """Let a primary order marks until its log begins later; return where."""
+        base_op = self.base_op(slot)
+        for _ in range(MARKS_MAX):
+            self.mark(slot)
+            if self.base_op(slot) > base_op:
+                return self.base_op(slot)
+        raise ScenarioFailed(f"member {slot} lets go of nothing")
+
+    def lose_a_batch(self, leader: int) -> int:
+        """Let a member die, and lose a batch that the others have let go of; return who."""
+        hurt, _ = self.others(leader)
+        self.hold(hurt, Made)
+        self.let_go(leader)
+        self.crash(hurt)
+        self.members[hurt].disk.rot(1)
+        return hurt
+
+    def base_op(self, slot: int) -> int:
+        """Return the op behind which a member's log begins."""
+        return self.members[slot].disk.base_op

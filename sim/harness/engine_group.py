@@ -1,0 +1,390 @@
+"""A group whose log is a list: engines that follow, lead and lose the lead when the test says so.
+
+    group = Group(pace=random_pace)
+    async with group.joined(workflows) as one, group.joined(workflows) as two:
+        group.elect(one)
+        ...
+        group.elect(two, surviving=3)     of what `one` had not committed, the oldest three survive
+
+Everything above the log is the product: the engine, its pump, its steps, its roles. Below it are
+the real tickets and batches, and no replica: what a view change keeps is the test's choice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from fusee.base.checksum import NO_HASH
+from fusee.base.clock import FOREVER_NS
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.ids import OpNumber, Reign, Ticket, View
+from fusee.embed.engine import Engine
+from fusee.engine.commit_log import (
+    Following,
+    Leading,
+    Pressure,
+    Stopped,
+)
+from fusee.engine.residency.timer_index import TimerIndex
+from fusee.log.batch import build_batch
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Membership
+from fusee.runtime.config import EngineConfig
+from fusee.runtime.store_sync.startup import OpenedStore
+from fusee.sdk.registry import Registry
+from fusee.store.location import MemoryLocation
+from fusee.store.validation import open_database
+from fusee.testing.world.scheduler import START_US
+from fusee.vr.tickets import Tickets
+from sim.harness.engine_rpc import Line
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+
+    from fusee.base.clock import Clock
+    from fusee.base.ids import ShardId
+    from fusee.engine.commit_log import AtomicGroup
+    from fusee.log.batch import Batch
+    from fusee.node.admin.handover import OnAsked
+    from fusee.runtime.backends.roles import RoleController
+    from fusee.runtime.backends.standalone import Wake
+    from fusee.sdk.workflow import Workflow
+
+T = TypeVar("T")
+
+
+def at_once() -> bool:
+    """Every batch commits in the next callback."""
+    return True
+
+
+class Seat:
+    """One engine's place in the group: implements `GroupLog`, and what the pump asks for."""
+
+    is_instant = False
+    format_level = NEWEST_LEVEL
+    pressure = Pressure.NONE
+    is_full = needs_seal = uncommitted = False
+    batches_written = bytes_flushed = 0
+
+    def __init__(self, group: Group, slot: int) -> None:
+        self.slot = slot
+        self.may_act_until_ns = FOREVER_NS - 1  # It has others, and they always answer.
+        self.stopped: Stopped | None = None
+        self.reign = Reign(0)
+        self.committed_op = OpNumber(0)
+        self.on_append: Callable[[], None] = lambda: None
+        self.tickets = Tickets()
+        self.undecided: deque[tuple[Ticket, AtomicGroup]] = deque()
+        self.line = Line(group, slot)
+        self.has_quorum = True
+        """Whether a quorum answers this member."""
+        self.asked: list[Callable[[bool], object]] = []
+        self.engine: Engine
+        self._group = group
+        self._is_ticking = False
+
+    # ------------------------------------------------------------ GroupLog
+
+    @property
+    def appended(self) -> Ticket:
+        return self.tickets.appended
+
+    @property
+    def committed(self) -> Ticket:
+        return self.tickets.committed
+
+    @property
+    def recent_us(self) -> int:
+        return self._group.now_us
+
+    def now_us(self) -> int:
+        return self._group.now_us
+
+    def weigh(self, arrived_bytes: int = 0) -> None:
+        pass
+
+    def slow(self, is_slow: bool) -> None:
+        pass
+
+    def append(self, shard: ShardId, group: bytes) -> Ticket:
+        return self.append_together([(shard, group)])
+
+    def append_together(self, groups: Sequence[tuple[ShardId, bytes]]) -> Ticket:
+        assert self._group.primary is self, "only who leads appends"
+        ticket = self.tickets.append_together(groups)
+        self.undecided.append((ticket, list(groups)))
+        self.on_append()
+        return ticket
+
+    def follow(
+        self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
+    ) -> None:
+        self.on_role, self.on_decided = on_role, on_decided
+
+    def read(self, from_op: OpNumber, bytes_max: int) -> list[Batch]:
+        return self._group.batches[from_op - 1 : from_op + 1]
+
+    def take_undecided(self) -> list[AtomicGroup]:
+        groups = [atomic for _, atomic in self.undecided]
+        self.undecided.clear()
+        return groups
+
+    def confirm(self, then: Callable[[bool], object]) -> None:
+        self.asked.append(then)
+        asyncio.get_running_loop().call_soon(self._answer)
+
+    def _answer(self) -> None:
+        """A quorum answers, or this member no longer leads; else whoever asked waits."""
+        leads = self._group.primary is self
+        if self.has_quorum or not leads:
+            asked, self.asked = self.asked, []
+            for then in asked:
+                then(leads)
+
+    def follow_operators(self, on_asked: OnAsked) -> None:
+        """Say who hears of an operator that wants another member to lead."""
+        self.on_asked = on_asked
+
+    def hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
+        """Let a later callback elect who was asked for, or who the test has chosen."""
+        asyncio.get_running_loop().call_soon(self._hand_over, slot, then)
+
+    def _hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
+        group = self._group
+        successor = group.successor if slot is None else group.seats[slot]
+        if group.primary is self and successor is not None:
+            group.elect(successor)
+        then()
+
+    # ------------------------------------------------------------ what the pump asks for
+
+    def listen(
+        self,
+        on_commit: Callable[[Ticket], None],
+        on_room: Callable[[], None],
+        on_stop: Callable[[Stopped], None],
+    ) -> None:
+        self._on_commit, self._on_room, self._on_stop = on_commit, on_room, on_stop
+
+    @property
+    def busy(self) -> bool:
+        return bool(self.tickets.in_batches)
+
+    @property
+    def can_flush(self) -> bool:
+        return bool(self.tickets.waiting)
+
+    def flush(self) -> bool:
+        """Make a batch of what waits; it is committed later, or never."""
+        if not self.tickets.waiting:
+            return False
+        self._group.propose(self.tickets)
+        if not self._is_ticking:
+            self._tick()
+        return True
+
+    def _tick(self) -> None:
+        """At each callback the group may commit the oldest batch."""
+        self._is_ticking = self._group.primary is self and self.busy
+        if self._is_ticking:
+            asyncio.get_running_loop().call_soon(self._commit_next)
+
+    @property
+    def whole_op(self) -> OpNumber:
+        """What is decided is on all disks here."""
+        return OpNumber(len(self._group.batches))
+
+    def _commit_next(self) -> None:
+        if self._group.primary is self and self.busy and self._group.pace():
+            self.committed_op = self._group.decide_next()
+            ticket = self.tickets.commit(self.committed_op)
+            while self.undecided and self.undecided[0][0] <= ticket:
+                self.undecided.popleft()
+            self._on_commit(ticket)
+            self._on_room()
+            self._group.tell()
+        self._tick()
+
+    def seal_if_idle(self) -> bool:
+        return True
+
+    def stop(self, reason: BaseException | None) -> None:
+        if self.stopped is None:
+            self.stopped = Stopped(reason)
+            self._on_stop(self.stopped)
+
+    @property
+    def member(self) -> RoleController:
+        """The engine's part in the group."""
+        member = self.engine.life.member
+        assert member is not None
+        return member
+
+
+class Group:
+    """The decided log, and who leads."""
+
+    def __init__(self, pace: Callable[[], bool] = at_once, *, has_stores: bool = False) -> None:
+        self.pace, self.has_stores = pace, has_stores
+        self.now_us = START_US
+        self.batches: list[Batch] = []
+        self.seats: list[Seat] = []
+        self.primary: Seat | None = None
+        self.successor: Seat | None = None
+        """Who leads when a primary closes; None where nobody else is there."""
+        self.view = 0
+        self.on_decided: Callable[[Batch], None] = lambda batch: None
+        self._proposed: deque[Batch] = deque()
+        self._cut: set[frozenset[int]] = set()
+
+    # ------------------------------------------------------------ lines
+
+    def is_linked(self, one: int, other: int) -> bool:
+        """Whether two members can talk."""
+        return max(one, other) < len(self.seats) and frozenset((one, other)) not in self._cut
+
+    def cut(self, one: int, other: int) -> None:
+        """The connection between two members breaks, and both hear of it."""
+        self._cut.add(frozenset((one, other)))
+        self.seats[one].line.on_disconnected(other)
+        self.seats[other].line.on_disconnected(one)
+
+    def mend(self) -> None:
+        """Everybody can talk to everybody."""
+        self._cut.clear()
+
+    # ------------------------------------------------------------ the log
+
+    def propose(self, tickets: Tickets) -> None:
+        """Make the next batch of what waits."""
+        before = [*self.batches[-1:], *self._proposed]
+        op = OpNumber(before[-1].op + 1 if before else 1)
+        batch = build_batch(
+            group_id=bytes(16),
+            epoch=0,
+            view=self.view,
+            op=op,
+            prev=before[-1].hash if before else NO_HASH,
+            commit_op=len(self.batches),
+            ts_us=self.now_us,
+            sections=tickets.take(op),
+        )
+        self._proposed.append(batch)
+
+    def decide_next(self) -> OpNumber:
+        """The oldest batch is held by a quorum."""
+        batch = self._proposed.popleft()
+        self.batches.append(batch)
+        self.on_decided(batch)
+        return batch.op
+
+    def tell(self) -> None:
+        """There is more to read."""
+        for seat in self.seats:
+            if seat is not self.primary:
+                seat.on_decided(OpNumber(len(self.batches)))
+
+    # ------------------------------------------------------------ views
+
+    def depose(self, surviving: int = 0) -> None:
+        """The view ends; of what was undecided the oldest atomic groups survive."""
+        old, self.primary = self.primary, None
+        self._proposed.clear()
+        if old is None:
+            return
+        kept = [atomic for _, atomic in old.undecided][:surviving]
+        self.view += 1
+        old.on_role(Following(View(self.view), (old.slot + 1) % len(self.seats)))
+        self.keep(kept)
+        old.tickets = Tickets()
+        old._answer()
+
+    def keep(self, undecided: Iterable[AtomicGroup]) -> None:
+        """The next primary found these groups in the log that it chose."""
+        tickets = Tickets()
+        for atomic in undecided:
+            tickets.append_together(atomic)
+        while tickets.waiting:
+            self.propose(tickets)
+            self.decide_next()
+
+    def elect(self, seat: Seat, surviving: int = 0) -> None:
+        """Another view begins: this member leads it."""
+        self.depose(surviving)
+        self.view += 1
+        self.primary = seat
+        seat.reign = Reign(self.view)
+        seat.committed_op = OpNumber(len(self.batches))
+        for other in self.seats:
+            if other is not seat:
+                other.on_role(Following(View(self.view), seat.slot))
+        seat.on_role(Leading(seat.reign, OpNumber(len(self.batches) + 1)))
+
+    # ------------------------------------------------------------ members
+
+    @asynccontextmanager
+    async def joined(self, *workflows: Workflow[Any, Any], **options: Any) -> AsyncIterator[Seat]:
+        """Open an engine that follows the group."""
+        seat = Seat(self, len(self.seats))
+
+        def assemble(clock: Clock, wake: Wake) -> Assembly:
+            place = MemoryLocation()
+            stored = OpenedStore(open_database(place, bytes(16), base_op=0), place, TimerIndex())
+            fold = stored.recovery
+            node: Any = seat
+            membership = Membership(
+                node, fold, seat.line, f"replica-{seat.slot}", seat.follow_operators
+            )
+            return Assembly(
+                node,
+                fold.table,
+                SEAL_SLOW_S,
+                (),
+                stored if self.has_stores else None,
+                membership=membership,
+            )
+
+        options.setdefault("config", EngineConfig(drain=0.0))
+        seat.engine = Engine(assemble, Registry(workflows), **options)
+        async with seat.engine:
+            self.seats.append(seat)
+            yield seat
+
+    async def settle(self) -> None:
+        """Let everything happen that needs no time to pass and no test to act."""
+        quiet = 0
+        while quiet < 5:
+            await asyncio.sleep(0)
+            quiet = 0 if any(self._is_busy(seat) for seat in self.seats) else quiet + 1
+
+    def _is_busy(self, seat: Seat) -> bool:
+        life = seat.engine.life
+        return bool(life.core.ready or life.pump._scheduled or seat.busy)
+
+    async def finish(self, awaitable: Awaitable[T]) -> T:
+        """Wait for something; while nothing can move, time jumps to the next due time."""
+        task = asyncio.ensure_future(awaitable)
+        try:
+            while not task.done():
+                await self.settle()
+                running = [seat for seat in self.seats if seat.engine.life.runner.running]
+                if not task.done() and not running and not self.skip():
+                    await asyncio.sleep(0.001)
+            return task.result()
+        finally:
+            task.cancel()
+
+    def skip(self) -> bool:
+        """Go to the primary's next due time; say whether there was one."""
+        if self.primary is None:
+            return False
+        life = self.primary.engine.life
+        due_us = life.core.timers.next_due_us()
+        if due_us is None:
+            return False
+        self.now_us = max(self.now_us, due_us)
+        life.pump.wake()
+        return True

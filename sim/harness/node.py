@@ -1,0 +1,39 @@
+"""A play over a group whose members are driven by the product's node, with an engine above each.
+
+Steps are those of `GroupPlay`. `lead_as_engine` waits until an engine takes calls, not only a
+replica leads.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.harness.protocol import STEPS_MAX, GroupPlay
+from sim.protocol.node_member import NodeMember
+from sim.scenarios import ScenarioFailed
+
+if TYPE_CHECKING:
+    from sim.protocol.member import Member
+
+
+class NodePlay(GroupPlay):
+    """Three nodes in virtual time that only passes when the script says so."""
+
+    member_class: type[Member] = NodeMember
+    members: list[NodeMember]  # type: ignore[assignment]
+
+    def lead(self, *, other_than: int | None = None) -> int:
+        """Let time pass until an engine leads; return its slot."""
+        for _ in range(STEPS_MAX):
+            self.pass_time()
+            slot = self.leader()
+            if slot is not None and slot != other_than and self.members[slot].leads:
+                return slot
+        raise ScenarioFailed("nobody leads")
+
+    def check(self) -> None:
+        """Mend everything; the group and its engines must come together."""
+        super().check()
+        self.settle()
+        for member in self.members:
+            member.check_engine()

@@ -1,0 +1,52 @@
+"""A play in which primaries pause: `GroupPlay` with connections, and a back-off that decays fast.
+
+play.back_off()                  a primary pauses, is deposed and returns; gives its successor
+play.pause(slot, 300)            a member stands still for 300 ms, then goes on
+play.survives(slot, 300)         whether a primary still leads its view after such a pause
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from sim.harness.protocol import MS, GroupPlay
+from sim.protocol.disk import TIMING
+
+PAUSE_MS: Final = 300
+"""Six times the silence timeout."""
+LIMIT_MS: Final = 1_000
+DECAY_MS: Final = 2_000
+
+
+class PausePlay(GroupPlay):
+    """Three members that know that they are connected."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        timing = replace(TIMING, silence_max_ns=LIMIT_MS * MS, backoff_decay_ns=DECAY_MS * MS)
+        for member in self.members:
+            self.crash(member.slot)
+            member.timing = timing
+            self.start(member.slot)
+            self.connect(member.slot)
+
+    def pause(self, slot: int, ms: int) -> None:
+        """Stop a member for a while, then let the group come to rest."""
+        self.stop(slot)
+        self.pass_time(ms)
+        self.mend()
+        self.members[slot].missed_ns = self.now_ns - ms * MS
+        self.pass_time(50)
+
+    def survives(self, leader: int, ms: int) -> bool:
+        """Pause a primary; return whether it leads the same view afterwards."""
+        view = self.members[leader].state.view
+        self.pause(leader, ms)
+        return self.leader() == leader and self.members[leader].state.view == view
+
+    def back_off(self, ms: int = PAUSE_MS) -> int:
+        """Let a pause cost a primary its view; return who leads once it is back."""
+        self.expect(not self.survives(self.lead(), ms), "a silent primary is not deposed")
+        return self.lead()

@@ -1,0 +1,101 @@
+"""A play in which members are replaced and added: `GroupPlay`, and an operator's hands.
+
+    new = play.blank(2)              an empty directory waits for slot 2
+    play.ask(leader, new)            the primary is asked for it as a member
+    play.turn(leader)                time passes until the next epoch has begun there
+
+Members are named by their directory: who takes over a slot has a new number.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from sim.harness.protocol import STEP_NS, STEPS_MAX, GroupPlay
+from sim.protocol.disk import MemberDisk
+from sim.protocol.member import Member
+from sim.protocol.peer_numbers import row_of
+from sim.scenarios import ScenarioFailed
+
+if TYPE_CHECKING:
+    from fusee.log.superblock import Member as Row
+    from fusee.vr.reconfig.members import MemberTable
+
+
+class EpochPlay(GroupPlay):
+    """At the end only the members of the newest table have to come together."""
+
+    @property
+    def table(self) -> MemberTable:
+        """The newest table that is on a disk."""
+        return max((one.disk.table for one in self.members), key=lambda table: table.epoch)
+
+    def blank(self, slot: int) -> int:
+        """Let an empty directory learn, to have a slot; return its number."""
+        directory = len(self.members)
+        incarnation = row_of(slot, directory).incarnation
+        disk = MemberDisk(incarnation=incarnation, table=self.table, home=slot)
+        self.members.append(Member(self, directory, disk))
+        self.start(directory)
+        return directory
+
+    def ask(self, leader: int, *new: int) -> bool:
+        """Ask a primary for other members; say whether it takes the wish."""
+        return self.members[leader].wish(self._with(new))
+
+    def forgo(self, leader: int, *new: int) -> None:
+        """Let nobody wait for these members any more."""
+        self.members[leader].forgo(self._with(new))
+
+    def _with(self, new: tuple[int, ...]) -> tuple[Row, ...]:
+        rows = list(self.table.members)
+        for directory in new:
+            slot = self.members[directory].disk.home
+            rows[slot : slot + 1] = [row_of(slot, directory)]
+        return tuple(rows)
+
+    def turn(self, member: int) -> None:
+        """Let time pass until a member is normal in the next epoch."""
+        state = self.members[member].state
+        epoch = state.epoch
+        for _ in range(STEPS_MAX):
+            if state.epoch > epoch and state.is_normal:
+                return
+            self.pass_time()
+        raise ScenarioFailed(f"member {member} stays in epoch {epoch}")
+
+    def end_epoch(self, leader: int) -> None:
+        """Let time pass until a primary orders the last batch of its epoch; nothing moves then."""
+        for _ in range(STEPS_MAX):
+            self.now_ns += STEP_NS
+            for member in self.members:
+                if member.slot != leader:
+                    member.tick()
+            self.settle()
+            self.members[leader].tick()
+            if self.members[leader].state.ending is not None:
+                return
+            self.settle()
+        raise ScenarioFailed("the epoch does not end")
+
+    def lose(self, *members: int) -> None:
+        """Cut members off, and lose what is on its way to them or from them."""
+        for member in members:
+            self.isolate(member)
+        self._mail = deque(mail for mail in self._mail if not {*mail[:2]} & {*members})
+
+    def epochs(self, *members: int) -> set[int]:
+        """Return the epochs that members are in."""
+        return {self.members[member].state.epoch for member in members}
+
+    def current(self) -> list[Member]:
+        """Return the members of the newest table."""
+        there = {member.incarnation for member in self.table.members}
+        return [one for one in self.members if one.disk.incarnation in there]
+
+
+class LonePlay(EpochPlay):
+    """Begins with a group of one."""
+
+    members_count = 1

@@ -1,0 +1,225 @@
+"""A play over the engines of one group: who leads, and what survives when somebody else does.
+
+    play.app(Orders())
+    play.depose(nth=17, surviving=2)     right after the 17th append; of what is undecided then,
+                                         two groups survive, and another engine finishes
+    play.everywhere(surviving=0)         the same at every append of the application
+
+Right after it has lost the lead, and again when it has caught up, an engine is compared with one
+that is made of the committed log alone. What leaves an engine goes through `Client`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from itertools import count
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+from fusee.testing.checkers.follower_state import not_as_rebuilt
+from fusee.testing.checkers.ledger import Ledger
+from sim.harness.apps import Client, Service
+from sim.harness.engine_group import Group, at_once
+from sim.scenarios import ScenarioFailed
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable
+
+    from sim.harness.engine import App
+    from sim.harness.engine_group import Seat
+
+FINISH_S = 10.0
+"""An application takes milliseconds; this tells one that hangs from a busy machine."""
+
+
+class RolePlay:
+    """Plays an application in groups of two engines, a new one for each deposition."""
+
+    def __init__(self) -> None:
+        self.compared = 0
+        """How many runs there were that could have been wrong."""
+        self.ledger: Ledger
+        self.group: Group
+        self.service: Service
+        self._app: App
+
+    def app(self, app: App) -> None:
+        """Choose the application."""
+        self._app = app
+
+    def everywhere(self, *, surviving: int = 0, seed: int = 0, comes_back: bool = False) -> int:
+        """Depose the primary at every append; return how many there were."""
+        for nth in count(1):
+            if not self.depose(nth, surviving=surviving, seed=seed, comes_back=comes_back):
+                return nth - 1
+        raise AssertionError
+
+    def depose(
+        self, nth: int, *, surviving: int = 0, seed: int = 0, comes_back: bool = False
+    ) -> bool:
+        """Depose the primary at an append, and let the next one finish.
+
+        With a seed batches commit late, so that more is undecided. The next primary is the other
+        engine, or the same one. Return whether there was such an append.
+        """
+        try:
+            return asyncio.run(self._depose(nth, surviving, seed, comes_back))
+        except TimeoutError as error:
+            raise ScenarioFailed(f"deposed at append {nth}: nobody comes to an end") from error
+
+    def turmoil(self, seed: int) -> None:
+        """Let the lead go to and fro at random moments, and the clients call both engines."""
+        asyncio.run(self._turmoil(seed))
+
+    async def _turmoil(self, seed: int) -> None:
+        random = Random(seed)
+        async with self._joined(seed) as seats:
+            group = self.group
+            group.elect(seats[0])
+            driving = asyncio.ensure_future(self._drive(seats[random.randrange(2)]))
+            for _ in range(random.randrange(2, 12)):
+                for _ in range(random.choice((1, 5, 30, 100))):
+                    await self.turn()
+                group.depose(random.randrange(6))
+                for seat in seats:
+                    self.compare(seat, "nobody leads")
+                group.elect(random.choice(seats))
+            await driving
+            await self._check_end(*seats)
+
+    def away(self, *, surviving: int = 0) -> int:
+        """Let the clients call a backup, and cut it off from the primary at every message.
+
+        Another engine leads then. Return how many messages there were.
+        """
+        for nth in count(1):
+            if not asyncio.run(self._cut_off(nth, surviving)):
+                return nth - 1
+        raise AssertionError
+
+    async def _cut_off(self, nth: int, surviving: int) -> bool:
+        async with self._joined() as (one, two):
+            group = self.group
+            group.elect(one)
+            await group.settle()
+            is_due = asyncio.Event()
+            one.line.on_sent = two.line.on_sent = _countdown(nth, is_due)
+            driving = asyncio.ensure_future(self._drive(two))
+            waiting = asyncio.ensure_future(is_due.wait())
+            await asyncio.wait((driving, waiting), return_when=asyncio.FIRST_COMPLETED)
+            waiting.cancel()
+            if is_due.is_set():
+                group.cut(one.slot, two.slot)
+                group.elect(two, surviving)
+            await driving
+            self.compared += 1
+            if self.ledger.violations:
+                raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
+            return is_due.is_set()
+
+    def scene(self, scene: Callable[[RolePlay, Seat, Seat], Awaitable[None]]) -> None:
+        """Play something else in a group of two engines, of which none leads yet."""
+
+        async def play() -> None:
+            async with self._joined() as (one, two):
+                await scene(self, one, two)
+            self.compared += 1
+
+        asyncio.run(play())
+
+    async def turn(self) -> None:
+        """Let the loop of all engines turn once."""
+        await asyncio.sleep(0)
+
+    def expect(self, found: Any, wanted: Any, what: str) -> None:
+        """Raise `ScenarioFailed` for anything else than what is wanted."""
+        if found != wanted:
+            raise ScenarioFailed(f"{what}: {found!r}, and not {wanted!r}")
+
+    def check(self) -> None:
+        """Raise `ScenarioFailed` where nothing was compared."""
+        if not self.compared:
+            raise ScenarioFailed("no run was compared with the log")
+
+    @asynccontextmanager
+    async def _joined(self, seed: int = 0) -> AsyncIterator[tuple[Seat, Seat]]:
+        """Open two engines of the application in a new group."""
+        random, ledger = Random(seed), Ledger()
+        group = self.group = Group((lambda: random.random() < 0.3) if seed else at_once)
+        self.ledger, self.service = ledger, Service(ledger)
+        group.on_decided = ledger.facts.add
+        workflows = list(self._app.workflows(self.service))
+        async with group.joined(*workflows) as one, group.joined(*workflows) as two:
+            yield one, two
+
+    # ------------------------------------------------------------ one deposition
+
+    async def _depose(self, nth: int, surviving: int, seed: int, comes_back: bool) -> bool:
+        async with self._joined(seed) as (one, two):
+            group = self.group
+            group.elect(one)
+            await group.settle()
+            is_due = asyncio.Event()
+            one.on_append = _countdown(nth, is_due)
+            driving = asyncio.ensure_future(self._drive(one))
+            waiting = asyncio.ensure_future(is_due.wait())
+            await asyncio.wait((driving, waiting), return_when=asyncio.FIRST_COMPLETED)
+            if not is_due.is_set():
+                waiting.cancel()
+                driving.result()
+                return False
+            group.depose(surviving)
+            self.compare(one, f"deposed at append {nth}")
+            await self._go_on(one if comes_back else two, two if comes_back else one, driving)
+        return True
+
+    async def _go_on(self, next_one: Seat, other: Seat, driving: asyncio.Task[None]) -> None:
+        """The next reign brings everything to its end. The clients notice nothing."""
+        self.ledger.life += 1
+        self.group.elect(next_one)
+        await self.group.settle()
+        self.compare(other, "following")
+        await driving
+        await self._check_end(next_one, other)
+
+    async def _check_end(self, *seats: Seat) -> None:
+        """All runs have ended, and every promise was kept."""
+        await self.group.settle()
+        (next_one,) = [seat for seat in seats if seat is self.group.primary]
+        (other,) = [seat for seat in seats if seat is not next_one]
+        self.compare(other, "following to the end")
+        if other.engine.life.core.detached:
+            raise ScenarioFailed("code of the lost reign is still there")
+        left = [run.key for run in next_one.engine.life.core.table.open_runs()]
+        if left:
+            raise ScenarioFailed(f"runs that do not end: {left}")
+        self.ledger.check(self.ledger.facts)
+        if self.ledger.violations:
+            raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
+
+    async def _drive(self, seat: Seat) -> None:
+        play: Any = self
+        client = Client(play, seat.engine, self.ledger)
+        async with asyncio.timeout(FINISH_S):
+            await self.group.finish(self._app.drive(client))
+
+    def compare(self, seat: Seat, when: str) -> None:
+        """Compare an engine that follows with what it has folded of the log."""
+        committed = self.group.batches[: seat.member.roles.folded_op]
+        compared = not_as_rebuilt(seat.engine.life.core, committed)
+        self.compared += compared.count
+        if compared.wrong:
+            raise ScenarioFailed(f"{when}: " + "\n  ".join(compared.wrong))
+
+
+def _countdown(nth: int, event: asyncio.Event) -> Any:
+    """Return what is to be called at each append; the n-th sets the event."""
+    left = iter(range(nth - 1, -1, -1))
+    host = asyncio.get_running_loop()
+
+    def appended() -> None:
+        if next(left, None) == 0:
+            host.call_soon(event.set)  # Not now: the run that appends has a loop of its own.
+
+    return appended

@@ -1,0 +1,79 @@
+"""A play over the files of a run store, with each operation of SQLite in the script's hands."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from fusee.testing.world.coverage import Marks
+from fusee.testing.world.seeds import stream
+from sim.files.page_cache import EVERYTHING, NOTHING, Loss
+from sim.files.world import FileWorld
+from sim.harness.store import SECOND_US
+from sim.scenarios import ScenarioFailed
+from sim.store.changes import change
+from sim.store.world import Broken
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+ENDS = (NOTHING, EVERYTHING, Loss(0.3, 0.05, 0.5))
+
+
+class FilePlay(FileWorld):
+    """`check`, which every play ends with, compares all answers with what is true."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._runs = stream(0, "runs")
+
+    def work(self, *, is_saved: bool) -> None:
+        """Let runs do something, and the store take it in a savepoint or in another transaction."""
+        for _ in range(6):
+            change(self.log, self._runs, Marks())
+        self.commit(is_mark=is_saved)
+        self.run_for(SECOND_US)
+
+    def at(self, operation: str, ending: str, *, loss: Loss | None = None) -> None:
+        """Let the next such operation on such a file fail, or with a `loss` cut the power there."""
+
+        def fails(now: str, name: str) -> bool:
+            if now != operation or not name.endswith(ending):
+                return False
+            self.volume.heal()
+            if loss is not None:
+                self.volume.halt(loss)
+            return loss is None
+
+        self.volume.fails = fails
+
+    def restart(self) -> None:
+        """End the process at once, unless it has ended, and begin another."""
+        self.volume.halt(None)
+        self.reboot()
+        self.open()
+
+    @contextmanager
+    def cut_everywhere(self, operations_min: int) -> Generator[None]:
+        """Look at what a power cut would leave before each change of a file, and at the end."""
+        count, wrong = 0, list[str]()
+
+        def look(operation: str, name: str) -> bool:
+            nonlocal count
+            if operation != "read" and not wrong:
+                count += 1
+                try:
+                    for loss in ENDS:
+                        self.check_cut(loss)
+                except Exception as error:  # It would not pass through SQLite.
+                    wrong.append(f"after a power cut at {operation} {name}: {error!r}")
+            return False
+
+        self.volume.fails = look
+        yield
+        look("the", "end")
+        self.volume.heal()
+        if wrong:
+            raise Broken(wrong[0])
+        if count < operations_min:
+            raise ScenarioFailed(f"there were only {count} operations")

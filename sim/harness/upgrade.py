@@ -1,0 +1,36 @@
+"""A play in which a group at format level 1 is upgraded: `EpochPlay` with connections.
+
+play.install(slot, 1)            a member restarts on a release that reads level 1
+play.finalize(leader)            the primary is asked for the newest level
+play.levels(0, 1, 2)             the levels that members are at
+"""
+
+from __future__ import annotations
+
+from fusee.base.format_levels import NEWEST_LEVEL
+from sim.harness.reconfig import EpochPlay
+
+
+class UpgradePlay(EpochPlay):
+    """All members begin on the newest release, connected."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        for member in self.members:
+            self.connect(member.slot)
+
+    def install(self, slot: int, readable_level: int) -> None:
+        """Restart a member on a release that reads a level."""
+        self.crash(slot)
+        self.members[slot].readable_level = readable_level
+        self.start(slot)
+        self.connect(slot)
+
+    def finalize(self, leader: int) -> None:
+        """Ask a primary to raise the level."""
+        is_taken = self.members[leader].wish(self.table.members, NEWEST_LEVEL)
+        self.expect(is_taken, "the primary does not take the request")
+
+    def levels(self, *members: int) -> set[int]:
+        """Return the format levels that members are at."""
+        return {self.members[member].state.table.format_level for member in members}

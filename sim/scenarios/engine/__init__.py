@@ -1,0 +1,1 @@
+"""Scenarios for the engine, the journal and the step executor."""

@@ -1,0 +1,26 @@
+"""After an orderly close the last batch has a witness: damaged, it is missed and not skipped."""
+
+from __future__ import annotations
+
+from random import Random
+
+from fusee.base.errors import AcknowledgedDataLost
+from fusee.base.limits import UNIT_SIZE
+from sim.harness.engine import Play
+from sim.scenarios.engine.a_failed_write_is_the_end import Steps
+
+
+def play(play: Play) -> None:
+    play.app(Steps())
+    play.live()
+    expect_sealed(play)
+
+
+def expect_sealed(play: Play) -> None:
+    file, offset = play.device.batches[-1]
+    play.disk.garble(file, offset // UNIT_SIZE, Random(1))
+    try:
+        play.live()
+    except AcknowledgedDataLost:
+        return
+    play.ledger.blame("opened, and its last batch is damaged")

@@ -1,0 +1,35 @@
+"""Q-1: an engine that has lost the lead and does not know it yet tells nobody what is."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from sim.harness.engine_group import Seat
+
+from sim.harness.roles import RolePlay
+from sim.scenarios.engine.calls_survive_their_primary import Counting
+
+
+def play(play: RolePlay) -> None:
+    app = Counting()
+    play.app(app)
+
+    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+        group = play.group
+        group.elect(one)
+        await group.settle()
+        await one.engine.start(app.adds, "a", 1)
+        one.has_quorum = False
+        known, unknown = one.engine.get(app.adds, "a"), one.engine.get(app.adds, "b")
+        asked = [asyncio.ensure_future(run.describe()) for run in (known, unknown)]
+        asked.append(asyncio.ensure_future(two.engine.get(app.adds, "a").describe()))
+        await group.settle()
+        play.expect([task.done() for task in asked], [False] * 3, "answers without a quorum")
+        group.elect(two)
+        answers = await asyncio.gather(*asked, return_exceptions=True)
+        kinds = [type(answer).__name__ for answer in answers]
+        play.expect(kinds, ["RunInfo", "RunNotFound", "RunInfo"], "answers of the next primary")
+
+    play.scene(scene)

@@ -1,0 +1,46 @@
+"""A run that was at work when its process died goes on with the next one, though nobody asks."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+import fusee
+from fusee import Context
+
+if TYPE_CHECKING:
+    from sim.harness.apps import Client, Service
+
+from sim.harness.engine import Play
+
+
+class Interrupted:
+    def workflows(self, service: Service) -> list:
+        async def work(number: int) -> str:
+            done = service.call(number=number)
+            await asyncio.sleep(50)
+            return done
+
+        @fusee.workflow
+        async def works(ctx: Context) -> int:
+            await ctx.step(work, 1)
+            await ctx.step(work, 2)
+            return 2
+
+        self.works = works
+        return [works]
+
+    async def drive(self, client: Client) -> None:
+        if client.life == 1:
+            await client.start(self.works, "one")
+            await asyncio.sleep(30)
+            client.die()
+        await asyncio.sleep(120)
+        client.expect(client.engine.life.core.table.open_count, 0, "runs that nobody brings back")
+        client.expect(await client.result("one"), 2, "the result")
+
+
+def play(play: Play) -> None:
+    play.app(Interrupted())
+    play.live()
+    play.finish()

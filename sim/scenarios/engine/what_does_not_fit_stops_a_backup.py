@@ -1,0 +1,31 @@
+"""E-4: a batch is decided whose records fit no run: whoever reads it stops, and guesses nothing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.ids import ShardId
+from fusee.engine.run_table import DamagedTable
+from fusee.record.group import encode_group
+from sim.harness.roles import RolePlay
+from sim.scenarios.engine.functions_need_a_quorum import Caller
+
+if TYPE_CHECKING:
+    from sim.harness.engine_group import Seat
+
+NO_RECORDS = b"\x90"
+
+
+def play(play: RolePlay) -> None:
+    play.app(Caller())
+
+    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+        group = play.group
+        group.keep([[(ShardId(0), encode_group("nobody", 1, 0, NO_RECORDS))]])
+        group.tell()
+        for _ in range(100):
+            await play.turn()
+        stopped = [type(seat.engine.stopped) for seat in (one, two)]
+        play.expect(stopped, [DamagedTable, DamagedTable], "what stopped the backups")
+
+    play.scene(scene)

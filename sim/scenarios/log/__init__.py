@@ -1,0 +1,1 @@
+"""Scenarios for the on-disk log of a standalone engine or a replica."""

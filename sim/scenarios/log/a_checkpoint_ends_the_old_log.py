@@ -1,0 +1,13 @@
+"""C-6: a member had batches that were never decided. Behind a checkpoint they do not come back."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(8)
+    play.enter(2)
+    play.jump(2, op=6, count=3)
+    play.crash()
+    play.write(2)

@@ -1,0 +1,19 @@
+"""C-3: power is lost in each of the calls that install a checkpoint: the old state, or the new."""
+
+from __future__ import annotations
+
+from random import Random
+
+from sim.harness.replica_log import MemberPlay
+
+CALLS = 16
+"""More than there are."""
+
+
+def play(play: MemberPlay) -> None:
+    for calls in range(CALLS):
+        one = MemberPlay()
+        one.write(3)
+        one.enter(2)
+        one.cut_off(one.jump_duty(2, op=6, count=2), calls, Random(calls))
+        one.check()

@@ -1,0 +1,14 @@
+"""I-1: what is laid beside a log is not the log until its bracket is closed."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(3)
+    play.enter(1)
+    base = play.id_at(1)
+    play.stage(base, base, play.batches(base, 4))
+    play.crash()
+    play.expect(play.head.op == 3, "staged batches took the place of the log")

@@ -1,0 +1,17 @@
+"""S-19: a bracket whose beginning is lost is put on the right log, though that is damaged."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(3)
+    for view, kept_op in ((1, 1), (2, 3)):
+        play.enter(view)
+        play.vouch(view, play.install(view, play.id_at(kept_op), 2))
+    play.write()
+    play.disk.rot(2)
+    play.disk.damage_note_before(4)
+    play.crash()
+    play.expect(play.disk.opened.tail.head_op == 6, "the log in force is not the one read back")

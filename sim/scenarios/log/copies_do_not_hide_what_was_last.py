@@ -1,0 +1,16 @@
+"""S-15: behind the copy of a repaired batch it can still be told which batch was the last."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(4)
+    batch = play.disk.frames[1].batch
+    play.disk.rot(2)
+    play.crash()
+    play.repair(batch)
+    play.disk.damage_header(4)
+    play.crash()
+    play.expect(play.disk.opened.tail.head_op == 4, "nobody knows any more which batch was last")

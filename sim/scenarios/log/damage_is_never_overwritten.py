@@ -1,0 +1,18 @@
+"""S-15: a crash in the write behind a damaged batch does not turn it into one never written."""
+
+from __future__ import annotations
+
+from random import Random
+
+from fusee.vr.ready import Write
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(3)
+    play.disk.rot(3)
+    for seed in range(4):
+        play.crash()
+        play.expect(play.head.op >= 3, "an acknowledged batch is denied")
+        (batch,) = play.batches(play.head, 1)
+        play.disk.land(Write((batch,), 0, 2), Random(seed), may_be_garbage=False)

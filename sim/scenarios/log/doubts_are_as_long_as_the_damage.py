@@ -1,0 +1,14 @@
+"""S-20: a member whose last three batches are garbage denies none of them, in no later life."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(5)
+    play.disk.rot_end(3)
+    for _ in range(2):
+        play.crash()
+        doubt = play.disk.opened.superblock.unknown
+        play.expect(doubt is not None and doubt.last_op == 5, "an acknowledged batch is denied")

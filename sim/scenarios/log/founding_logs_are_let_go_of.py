@@ -1,0 +1,34 @@
+"""C-4, L-3: a group was founded on the log of a lone engine, and begins it at one of its seals."""
+
+from __future__ import annotations
+
+from random import Random
+
+from fusee.io.wal.bootstrap import found_group
+from fusee.testing.world.device import SimDevice
+from fusee.testing.world.disk import Disk
+from sim.harness.replica_log import MemberPlay
+from sim.protocol.logged_disk import LoggedDisk
+from sim.protocol.peer_numbers import member_table
+from sim.scenarios.vr.groups_are_founded_on_a_log import write_alone
+
+FIRST_SEGMENT = 6
+"""So many batches fill it."""
+
+
+class FoundedPlay(MemberPlay):
+    """Slot 0, whose directory was that of a lone engine."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        platters, table = Disk(), member_table(3)
+        device = SimDevice(platters)
+        write_alone(device, table[0].incarnation, sealed_op=FIRST_SEGMENT)
+        found_group(device, table)
+        self.disk = LoggedDisk(0, 3, 1_000, Random(0), upkeep=0.0, platters=platters)
+
+
+def play(play: FoundedPlay) -> None:
+    play.keep(FIRST_SEGMENT)
+    play.expect(play.disk.base_op == FIRST_SEGMENT, "the log does not begin at the seal")
+    play.crash()

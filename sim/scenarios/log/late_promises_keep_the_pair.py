@@ -1,0 +1,16 @@
+"""I-3, S-16: a promise that was asked for before a bracket ended does not part it from its view."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import NOTHING
+from fusee.vr.ready import Save
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(2)
+    play.enter(2)
+    play.install(2, play.id_at(1), 3)
+    play.disk.apply(Save(3, 0, NOTHING, None))
+    play.crash()
+    play.expect(play.disk.opened.superblock.log_view == 2, "a log is under the view of another")

@@ -1,0 +1,17 @@
+"""I-1, C-9: a segment begins in a log that was replaced. The log does not begin there."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(9)  # The second segment begins with one of these.
+    play.enter(2)
+    start = play.install(2, play.id_at(3), 5)
+    play.vouch(2, start)
+    play.keep(play.head.op)
+    play.crash()
+    play.write(30)
+    play.keep(play.head.op)
+    play.expect(play.disk.base_op > 0, "nothing was let go of")

@@ -1,0 +1,15 @@
+"""S-17: what a bracket says of decided batches is not true of the log that it has not replaced."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(4)
+    play.enter(1)
+    play.decided_op = 6
+    base = play.id_at(1)
+    play.stage(base, base, play.batches(base, 6))
+    play.crash()
+    play.expect(play.disk.opened.commit_op == 0, "a batch that nobody decided is taken for decided")

@@ -1,0 +1,21 @@
+"""S-18: the disk shows a frame that was given up, whole, where two acknowledged ones begin."""
+
+from __future__ import annotations
+
+from fusee.base.errors import AcknowledgedDataLost
+from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
+from sim.harness.standalone_log import LogPlay
+
+
+def play(play: LogPlay) -> None:
+    play.open()
+    play.append()
+    play.append()
+    name, unit = play.frame(2)
+    given_up = play.disk.names[name].held(unit * UNIT_SIZE, BLOCK_SIZE)
+    play.garble(2, 0)
+    play.expect_opening()
+    play.append(200)
+    play.append(200)
+    play.disk.names[name].put(unit * UNIT_SIZE, given_up)
+    play.expect_refusal(AcknowledgedDataLost)

@@ -1,0 +1,16 @@
+"""I-8: what is written behind a torn batch continues the last one that was accepted."""
+
+from __future__ import annotations
+
+from sim.harness.standalone_log import LogPlay
+
+
+def play(play: LogPlay) -> None:
+    play.expect_opening()
+    play.append()
+    play.tear(0)
+    play.append(900)
+    play.expect_opening()
+    for _ in range(2):
+        play.append()
+    play.expect_opening()

@@ -1,0 +1,17 @@
+"""S-9: where power cut off a write of several batches, the first that did not land is the end."""
+
+from __future__ import annotations
+
+from random import Random
+
+from fusee.vr.ready import Write
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(3)
+    for seed in range(100):
+        play.crash()
+        write = Write(play.batches(play.head, 4), 0, play.head.op)
+        play.disk.land(write, Random(seed), may_be_garbage=False)
+    play.expect(play.disk.unknown is None, "a write that was cut off left a doubt")

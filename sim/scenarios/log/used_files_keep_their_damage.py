@@ -1,0 +1,17 @@
+"""S-9: a segment's file is used again, damage included. A log that ends right there is in doubt."""
+
+from __future__ import annotations
+
+from sim.harness.replica_log import MemberPlay
+
+
+def play(play: MemberPlay) -> None:
+    play.write(24)
+    play.disk.make_unreadable(10)
+    play.keep(24)
+    doubts = 0
+    for _ in range(20):
+        play.write()
+        play.crash()
+        doubts += play.disk.unknown is not None
+    play.expect(doubts == 1, f"{doubts} ends were in doubt, and one lay before the damage")

@@ -1,0 +1,1 @@
+"""Scenarios for the node, which drives a replica and connects it to the engine."""

@@ -1,0 +1,14 @@
+"""GN-5: a node whose disk has failed stops, and says nothing more."""
+
+from __future__ import annotations
+
+from sim.harness.node import NodePlay
+
+
+def play(play: NodePlay) -> None:
+    leader = play.lead()
+    member = play.members[play.others(leader)[0]]
+    member.fails = OSError(5, "Input/output error")
+    play.decide(leader)
+    play.expect(not member.is_up, "a member goes on after a failed write")
+    play.decide(leader)

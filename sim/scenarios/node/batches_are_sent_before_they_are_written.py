@@ -1,0 +1,10 @@
+"""N-1: the node ships a batch to the others before its own write begins."""
+
+from __future__ import annotations
+
+from sim.harness.node import NodePlay
+
+
+def play(play: NodePlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 3)

@@ -1,0 +1,17 @@
+"""GN-2: what waited when a reign ended is not ordered in a later one."""
+
+from __future__ import annotations
+
+from sim.harness.node import NodePlay
+
+
+def play(play: NodePlay) -> None:
+    leader = play.lead()
+    play.isolate(leader)
+    play.order(leader, 5)
+    other = play.lead(other_than=leader)
+    play.mend()
+    play.pass_time(100)
+    play.members[other].hand_over(leader)
+    play.expect(play.lead() == leader, "the chosen member does not lead")
+    play.decide(leader)

@@ -1,0 +1,16 @@
+"""GN-2: how far an earlier reign was committed says nothing of this one's tickets."""
+
+from __future__ import annotations
+
+from sim.harness.node import NodePlay
+
+
+def play(play: NodePlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 5)
+    for target in ((leader + 1) % 3, leader):
+        play.members[play.lead()].hand_over(target)
+        play.expect(play.lead() == target, "the chosen member does not lead")
+    play.isolate(leader)
+    play.order(leader)
+    play.pass_time(50)  # Abdicated, it has news for its engine.

@@ -1,0 +1,1 @@
+"""Scenarios for complete replicas: runtime, client, engine, node, log and run store together."""

@@ -1,0 +1,21 @@
+"""C-14: who is to give a checkpoint has restarted, and its log alone calls less decided."""
+
+from __future__ import annotations
+
+from sim.harness.unreadable_batch import HurtPlay
+
+
+def play(play: HurtPlay) -> None:
+    async def story() -> None:
+        primary = await play.lead()
+        late, third = await play.leave_behind(primary)
+        await play.work(primary)  # No batch follows the last one, and says that it is decided.
+        await play.sleep(11)  # Then stores are flushed.
+        third.leave()
+        primary.die()
+        late.begin()
+        await play.sleep(15)
+        await play.work(await play.lead())
+        third.begin()
+
+    play.tell(story())

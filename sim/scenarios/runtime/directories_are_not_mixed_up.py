@@ -1,0 +1,16 @@
+"""L-1: a machine that is started on the directory of another member does not become that one."""
+
+from __future__ import annotations
+
+from sim.harness.cluster import ClusterPlay
+
+
+def play(play: ClusterPlay) -> None:
+    async def story() -> None:
+        primary = await play.lead()
+        play.backup().mount(primary.world)
+        await play.sleep(0.2)
+        play.expect("refused:of-another" in primary.world.marks.counts, "nothing was refused")
+        await play.lead()
+
+    play.tell(story())

@@ -1,0 +1,20 @@
+"""RS-9: at a mark of the log all replicas delete the runs whose time is over, and no other."""
+
+from __future__ import annotations
+
+from sim.harness.unreadable_batch import HurtPlay
+
+
+def play(play: HurtPlay) -> None:
+    async def story() -> None:
+        play.group.registry.newest("perform").retention_s = 2
+        primary = await play.lead()
+        await play.work(primary)
+        await play.sleep(1.5)
+        await play.work(primary)
+        await play.sleep(1)
+        await play.level()
+        over = play.group.ledger.over
+        play.expect(over == {"1/1"}, f"the time of {over} is over at a mark")
+
+    play.tell(story())

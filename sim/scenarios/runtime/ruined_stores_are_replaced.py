@@ -1,0 +1,60 @@
+"""C-17: a replica whose store is gone or damaged takes another one, where its log is too short.
+
+So it does when a row is damaged that nobody asks for (RS-22).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.harness.unreadable_batch import HurtPlay, log_of
+
+if TYPE_CHECKING:
+    from fusee.io.wal.replica import ReplicaLog
+    from sim.cluster.machine import Machine
+
+
+def play(play: HurtPlay) -> None:
+    async def story() -> None:
+        primary = await play.lead()
+        for damage in ("gone", "known", "hidden"):
+            hurt = play.backup()
+            while _log(hurt)._content.log.base.op == 0:
+                await play.work(primary, 20)
+            before = _ruin(hurt, damage)
+            primary = await play.lead()
+            await play.work(primary, 20)
+            await play.sleep(2)
+            _expect_another(play, hurt, before)
+        for _ in range(3):
+            # Nothing else happens: at last all that others have is what is ruined here.
+            before = _ruin(hurt, "gone")
+            await play.sleep(10)
+            _expect_another(play, hurt, before)
+
+    play.tell(story())
+
+
+def _log(machine: Machine) -> ReplicaLog:
+    assert machine.process is not None
+    return log_of(machine.process)
+
+
+def _ruin(hurt: Machine, damage: str) -> int:
+    """Let a replica come back without its store, or with a damaged one; return which it was."""
+    store_op = _log(hurt).superblock.store_op
+    hurt.leave()
+    hurt.was_store_hurt = True
+    if damage == "gone":
+        hurt.stores.remove(store_op)
+    elif damage == "known":
+        hurt.stores.place(store_op).condemn()
+    else:
+        hurt.stores.place(store_op).connect().execute("UPDATE runs SET status = 3")
+        hurt.stores.close()
+    hurt.begin()
+    return store_op
+
+
+def _expect_another(play: HurtPlay, hurt: Machine, before: int) -> None:
+    play.expect(_log(hurt).superblock.store_op > before, "it keeps a store that is of no use")

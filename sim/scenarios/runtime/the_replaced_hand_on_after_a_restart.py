@@ -1,0 +1,44 @@
+"""M-6: only who was replaced has the end of its epoch, and restarts do not shut that away."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.harness.cluster import ClusterPlay
+
+if TYPE_CHECKING:
+    from sim.cluster.machine import Machine
+
+
+def play(play: ClusterPlay) -> None:
+    async def until_it_knows(machine: Machine) -> None:
+        def knows() -> bool:
+            play.group.witness.promises.look_at(machine)
+            superblock = machine.platters.superblock
+            return superblock is not None and superblock.epoch == 2
+
+        await play.until(knows, f"replica {machine.slot} does not hear of the next epoch")
+
+    async def story() -> None:
+        group, primary = play.group, await play.lead()
+        old, state = primary.world, primary.node.node.replica.state
+        behind, gone = (one for one in group.machines if one is not old)
+        behind.leave()
+        await play.start(old, "a", [["effect", 0]])
+        new = group.succeed(old)
+        await play.until(lambda: state.ending is not None, "the epoch does not end")
+        new.leave()
+        await until_it_knows(old)
+        gone.leave()
+        old.crash()
+        for machine in (behind, new):
+            machine.begin()
+            await until_it_knows(machine)
+        behind.crash()
+        new.crash()
+
+        await play.lead()
+        await play.result(new, "a")
+        gone.begin()
+
+    play.tell(story())

@@ -1,0 +1,30 @@
+"""CA-11: somebody waits for a result at a replica that is replaced, and goes on running."""
+
+from __future__ import annotations
+
+import asyncio
+
+from fusee.base.errors import NoQuorum
+from sim.harness.cluster import ClusterPlay
+
+
+def play(play: ClusterPlay) -> None:
+    async def story() -> None:
+        group, primary = play.group, await play.lead()
+        old = primary.world
+        await play.start(old, "a", [["sleep", 5_000]])
+        waiting = asyncio.ensure_future(play.result(old, "a"))
+
+        new = group.succeed(old)
+        await play.until(lambda: old.is_retired, "nobody takes its place")
+        await play.sleep(0.1)
+
+        error = waiting.exception() if waiting.done() else None
+        play.expect(
+            isinstance(error, NoQuorum) and "was replaced" in str(error), "the wait goes on"
+        )
+        told = [line for line in group.world.log if "end it for good" in line]
+        play.expect(len(told) == 1, f"its log says {len(told)} times that it was replaced")
+        await play.result(new, "a")
+
+    play.tell(story())

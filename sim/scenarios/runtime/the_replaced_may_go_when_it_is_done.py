@@ -1,0 +1,28 @@
+"""M-6: once `fusee cluster replace` says that it is done, the group needs the old one no more."""
+
+from __future__ import annotations
+
+from sim.cluster.operator import FOR_GOOD_S
+from sim.harness.cluster import ClusterPlay
+
+
+def play(play: ClusterPlay) -> None:
+    async def story() -> None:
+        group, primary = play.group, await play.lead()
+        old, state = primary.world, primary.node.node.replica.state
+        behind, gone = (one for one in group.machines if one is not old)
+        behind.leave()
+        await play.start(old, "a", [["effect", 0]])
+        new = group.succeed(old, off_s=FOR_GOOD_S)
+        await play.until(lambda: state.ending is not None, "the epoch does not end")
+        group.network.change({(one.slot, new.slot) for one in (old, gone)})
+        await play.sleep(0.5)
+        gone.leave()
+
+        group.network.change(set())
+        behind.begin()
+        await play.lead()
+        await play.result(new, "a")
+        gone.begin()
+
+    play.tell(story())

@@ -1,0 +1,17 @@
+"""T-5, J13: a run does not see its time go back when a replica leads whose clock is behind."""
+
+from __future__ import annotations
+
+from sim.harness.cluster import ClusterPlay
+
+
+def play(play: ClusterPlay) -> None:
+    async def story() -> None:
+        primary = await play.lead()
+        primary.world.wall_offset_us = 2_000_000
+        await play.start(play.backup(), "a", [["draw"], ["slow", 100], ["draw"], ["draw"]])
+        await play.sleep(0.05)
+        primary.die()
+        await play.result(play.backup(), "a")
+
+    play.tell(story())

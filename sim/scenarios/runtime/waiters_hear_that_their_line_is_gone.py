@@ -1,0 +1,21 @@
+"""PL-4, CA-1: who waits on one replica for a run on another is told although their line breaks."""
+
+from __future__ import annotations
+
+import asyncio
+
+from sim.harness.cluster import ClusterPlay
+
+
+def play(play: ClusterPlay) -> None:
+    async def story() -> None:
+        primary, machine = await play.lead(), play.backup()
+        await play.start(machine, "a", [["sleep", 500]])
+        waiting = asyncio.ensure_future(play.result(machine, "a"))
+        await play.sleep(0.1)
+        for end in play.group.network.between(machine.slot, primary.world.slot):
+            end.abort()
+        async with asyncio.timeout(5):
+            await waiting
+
+    play.tell(story())

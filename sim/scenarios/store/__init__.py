@@ -1,0 +1,1 @@
+"""Scenarios for the run store and its files."""

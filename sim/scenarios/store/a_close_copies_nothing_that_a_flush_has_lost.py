@@ -1,0 +1,19 @@
+"""RS-29: a flush fails, and the cache forgets the transactions before it. The savepoint stays."""
+
+from __future__ import annotations
+
+from sim.harness.store_files import FilePlay
+
+
+def play(play: FilePlay) -> None:
+    play.open()
+    play.work(is_saved=True)
+    play.work(is_saved=False)
+    play.volume.shows_lost_writes = False
+    play.at("sync", "-wal")
+    play.work(is_saved=True)
+    assert play.keeper.failure is not None
+
+    play.close()
+
+    play.check_cut(None)

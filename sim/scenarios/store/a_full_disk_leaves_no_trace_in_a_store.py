@@ -1,0 +1,14 @@
+"""A transaction that a full disk has ended is repeated, from where the one before it was."""
+
+from __future__ import annotations
+
+from sim.harness.store import STATEMENTS, StorePlay
+
+
+def play(play: StorePlay) -> None:
+    play.log.start("a")
+    play.catch_up()
+    for statement in range(STATEMENTS):
+        play.log.work("a")
+        play.fill_disk(statement)
+        play.check()

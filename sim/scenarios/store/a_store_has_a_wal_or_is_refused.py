@@ -1,0 +1,16 @@
+"""The disk fails while a new store is given its WAL: that is an error, and no other journal."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from sim.harness.store_files import FilePlay
+from sim.store.world import Broken
+
+
+def play(play: FilePlay) -> None:
+    play.at("sync", ".db")
+    with suppress(Broken):
+        play.open()
+
+    play.restart()

@@ -1,0 +1,13 @@
+"""Power is lost between any two statements of a transaction: all of it is there, or nothing."""
+
+from __future__ import annotations
+
+from sim.harness.store import STATEMENTS, StorePlay
+
+
+def play(play: StorePlay) -> None:
+    for statement in range(STATEMENTS):
+        play.log.start(f"{statement}")
+        play.log.work("0", b"x" * 300)
+        play.lose_power(statement)
+        play.check()

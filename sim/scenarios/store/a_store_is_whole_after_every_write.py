@@ -1,0 +1,23 @@
+"""RS-3, RS-5: power is cut at each write of a transaction, a savepoint, an export and a close."""
+
+from __future__ import annotations
+
+from sim.harness.store_files import FilePlay
+
+
+def play(play: FilePlay) -> None:
+    play.open()
+    play.work(is_saved=True)
+
+    with play.cut_everywhere(operations_min=100):
+        play.work(is_saved=False)
+        play.shelf.is_wanted = True
+        play.work(is_saved=True)
+        play.work(is_saved=True)  # Its snapshot is dropped, and the WAL begins anew.
+        play.shelf.is_wanted = True
+        play.work(is_saved=True)
+        play.work(is_saved=False)
+        assert play.give()
+        play.keeper.close()
+
+    play.restart()

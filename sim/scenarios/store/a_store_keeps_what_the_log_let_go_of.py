@@ -1,0 +1,16 @@
+"""The log lets go of a batch only when a power cut cannot take it from the store any more."""
+
+from __future__ import annotations
+
+from sim.harness.store import SECOND_US, StorePlay
+
+
+def play(play: StorePlay) -> None:
+    play.log.start("a")
+    play.catch_up()
+    play.run_for(60 * SECOND_US)
+    assert play.base_op == 1, "the log has let go of the batch"
+    play.log.work("a")
+    play.catch_up()
+
+    play.crash(lambda images: images[0])

@@ -1,0 +1,14 @@
+"""C-13, RS-28: power is cut at each write of staging, building and exchanging a store."""
+
+from __future__ import annotations
+
+from sim.harness.store_files import FilePlay
+
+
+def play(play: FilePlay) -> None:
+    play.open()
+    play.work(is_saved=True)
+    play.work(is_saved=False)
+
+    with play.cut_everywhere(operations_min=30):
+        assert play.take()

@@ -1,0 +1,33 @@
+"""RS-30: a flush fails, and the cache shows the frames that the WAL had before it began anew."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from fusee.base.errors import RunStoreDamaged
+from sim.harness.store import SECOND_US
+from sim.harness.store_files import FilePlay
+from sim.scenarios import ScenarioFailed
+
+
+def play(play: FilePlay) -> None:
+    def turn(*, is_saved: bool) -> None:
+        play.log.work("a")
+        play.commit(is_mark=is_saved)
+        play.run_for(SECOND_US)
+
+    play.open()
+    play.log.start("a")
+    turn(is_saved=True)
+    turn(is_saved=True)
+    turn(is_saved=False)  # The same pages as the transaction before, in the same places.
+    applied = play.log.runs["a", 1].journal
+    play.volume.shows_lost_writes = False
+    play.at("sync", "-wal")
+    turn(is_saved=True)
+    assert play.keeper.failure is not None
+
+    with suppress(RunStoreDamaged):
+        found = play.keeper.index.find("a")
+        if found is None or found.journal != applied:
+            raise ScenarioFailed("an older run is read, whose checksums are sound")

@@ -1,0 +1,15 @@
+"""A run that waits costs no memory: the store alone knows when it is due, or that it is awake."""
+
+from __future__ import annotations
+
+from sim.harness.store import HOUR_US, StorePlay
+
+
+def play(play: StorePlay) -> None:
+    for name in ("sleeps", "waits", "gets a signal"):
+        play.log.start(name)
+        play.log.park(name, 0 if name == "waits" else play.log.now_us + HOUR_US)
+    play.catch_up()
+    play.check()
+
+    play.log.work("gets a signal")

@@ -1,0 +1,18 @@
+"""A run that changes what it can be found by is found by that alone, whatever crashes."""
+
+from __future__ import annotations
+
+from fusee.record.attributes import Attribute, AttributeKind
+from sim.harness.store import StorePlay
+
+TEN = Attribute(AttributeKind.NUMBER, 10)
+MANY = Attribute(AttributeKind.TEXT, "many")
+
+
+def play(play: StorePlay) -> None:
+    play.log.start("a")
+    play.log.describe("a", {"Total": TEN, "Paid": TEN})
+    play.catch_up()
+    play.log.describe("a", {"Total": MANY, "Paid": None})
+    play.lose_power(5)
+    play.check()

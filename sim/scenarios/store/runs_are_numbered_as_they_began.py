@@ -1,0 +1,11 @@
+"""Numbers are given by time of start, not by where in the batch a run stands."""
+
+from __future__ import annotations
+
+from sim.harness.store import StorePlay
+
+
+def play(play: StorePlay) -> None:
+    for n in range(20):
+        play.log.start(f"{n}")
+        play.log.now_us += 1

@@ -1,0 +1,19 @@
+"""A run that continued as a new one is kept, however old, until that has its unread signals."""
+
+from __future__ import annotations
+
+from sim.harness.store import HOUR_US, StorePlay
+
+
+def play(play: StorePlay) -> None:
+    play.log.start("a", retention_s=3600)
+    play.log.go_on("a", unread=5)
+    play.log.now_us += 2 * HOUR_US
+    play.commit(is_mark=True)
+    play.check()
+    assert play.keeper.index.find("a", 1) is not None
+
+    play.log.inherit("a")
+    play.commit(is_mark=True)
+    play.check()
+    assert play.keeper.index.find("a", 1) is None

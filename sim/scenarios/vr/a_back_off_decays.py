@@ -1,0 +1,11 @@
+"""N-14: without further pauses the group returns to its configured timeout."""
+
+from __future__ import annotations
+
+from sim.harness.pause import DECAY_MS, PausePlay
+
+
+def play(play: PausePlay) -> None:
+    leader = play.back_off()
+    play.pass_time(3 * DECAY_MS)
+    play.expect(not play.survives(leader, 100), "the back-off lasts for ever")

@@ -1,0 +1,25 @@
+"""C-11, M-9: a member has a table in its log that was dropped, and takes a checkpoint behind it."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    play.form(3, kept=0)
+    leader = play.lead()
+    moved, other = play.others(leader)
+    new = play.blank(moved)
+    play.ask(leader, new)
+    play.end_epoch(leader)
+    play.lose(leader, new)
+    play.settle()
+    second = play.lead(other_than=leader)
+    for _ in range(4):
+        play.decide(second)
+        play.members[second].mark()
+        play.pass_time(30)
+    play.expect(play.members[second].disk.base_op > 2, "the logs still hold the end of the epoch")
+    play.mend()
+    play.pass_time(300)
+    play.expect(play.epochs(leader, moved, other) == {1}, "a dropped table is in force")

@@ -1,0 +1,18 @@
+"""C-5: a member holds the batch of a checkpoint in memory only. It counts once it is written."""
+
+from __future__ import annotations
+
+from fusee.vr.ready import Write
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    hurt = play.lose_a_batch(leader)
+    play.mark(leader)
+    play.hold(hurt, Write)
+    play.start(hurt)
+    play.pass_time(100)
+    play.release(Write)
+    play.pass_time(100)
+    play.expect(play.members[hurt].disk.checkpoint.op > 0, "the checkpoint is never taken")

@@ -1,0 +1,17 @@
+"""H-12: a backup loses its segments and catches up. Then it helps to replace the primary."""
+
+from __future__ import annotations
+
+from sim.harness.repair import RepairPlay
+
+
+def play(play: RepairPlay) -> None:
+    leader = play.lead()
+    hurt, _ = play.others(leader)
+    play.decide(leader, 2)
+    play.remove_segments(hurt)
+    play.start(hurt)
+    play.connect(hurt)
+    play.pass_time(100)
+    play.crash(leader)
+    play.lead(other_than=leader)

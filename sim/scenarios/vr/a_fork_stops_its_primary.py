@@ -1,0 +1,23 @@
+"""B-3: a member holds another batch of the same op and view: the group has forked, and stops."""
+
+from __future__ import annotations
+
+from fusee.log.superblock import BatchId
+from fusee.vr.log_selection import Diverged
+from fusee.vr.messages import PrepareOk
+from sim.harness.protocol import GroupPlay
+from sim.scenarios import ScenarioFailed
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    backup, _ = play.others(leader)
+    view = play.members[leader].state.view
+    other = PrepareOk(epoch=1, view=view, durable=BatchId(1, b"another batch..."), head_op=1)
+    try:
+        play.members[leader].hear(backup, other)
+    except Diverged:
+        play.crash(leader)
+    else:
+        raise ScenarioFailed("a fork was taken for an ack")

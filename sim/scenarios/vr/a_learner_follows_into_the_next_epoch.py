@@ -1,0 +1,33 @@
+"""M-5: a learner still fetches the log of an epoch that is over, and only a stranger calls it."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import LogRange
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    play.form(3, kept=0)
+    old = play.lead()
+    play.decide(old, 12)
+    lost, _ = play.others(old)
+    play.crash(lost)
+    late = play.blank(lost)
+    play.drop(LogRange)
+    play.ask(old, late)
+    play.pass_time(60)
+    play.expect(play.members[late].state.job is not None, "the learner fetches nothing")
+    play.forgo(old, late)
+    play.mend()
+    play.lose(late)
+
+    new = play.blank(old)
+    play.ask(old, new)
+    play.turn(new)
+    play.crash(old)
+    if (leader := play.lead()) != new:
+        play.members[leader].hand_over(play.members[new].state.slot)
+        play.lead(other_than=leader)
+    play.mend()
+    play.ask(new, late)
+    play.turn(new)

@@ -1,0 +1,17 @@
+"""K-4: a raise that reached no quorum is dropped, and its primary has not used the level."""
+
+from __future__ import annotations
+
+from fusee.base.format_levels import INITIAL_LEVEL
+from sim.harness.upgrade import UpgradePlay
+
+
+def play(play: UpgradePlay) -> None:
+    leader = play.lead()
+    play.finalize(leader)
+    play.end_epoch(leader)
+    play.lose(leader)
+    play.decide(play.lead(other_than=leader))
+    play.mend()
+    play.pass_time(100)
+    play.expect(play.levels(0, 1, 2) == {INITIAL_LEVEL}, "an undecided level is in force")

@@ -1,0 +1,24 @@
+"""K-4: a quorum that reads a level is not enough, and neither is what an absent member said."""
+
+from __future__ import annotations
+
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
+from sim.harness.upgrade import UpgradePlay
+
+
+def play(play: UpgradePlay) -> None:
+    leader = play.lead()
+    older, _ = play.others(leader)
+    play.crash(older)
+    play.members[leader].disconnected(older)
+    play.finalize(leader)
+    play.pass_time(100)
+    play.expect(play.levels(leader) == {INITIAL_LEVEL}, "the level is raised without a member")
+
+    play.install(older, INITIAL_LEVEL)
+    play.pass_time(100)
+    play.expect(play.levels(leader) == {INITIAL_LEVEL}, "the level is raised over an older member")
+
+    play.install(older, NEWEST_LEVEL)
+    play.pass_time(100)
+    play.expect(play.levels(0, 1, 2) == {NEWEST_LEVEL}, "the level is never raised")

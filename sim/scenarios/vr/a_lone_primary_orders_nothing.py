@@ -1,0 +1,14 @@
+"""SD-1: a primary that nobody answers takes no new work; others may be doing it already."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.isolate(leader)
+    play.pass_time(50)
+    replica = play.members[leader].replica
+    play.expect(replica is not None and not replica.can_propose, "it would order another batch")

@@ -1,0 +1,14 @@
+"""S-22: the only member left that has acknowledged a batch has lost all its segments."""
+
+from __future__ import annotations
+
+from sim.harness.repair import RepairPlay
+
+
+def play(play: RepairPlay) -> None:
+    witness = play.lose_witness()
+    play.remove_segments(witness)
+    play.start(witness)
+    play.mend()
+    play.pass_time(500)
+    play.expect(play.leader() is None, "a view begins without a batch that was decided")

@@ -1,0 +1,15 @@
+"""N-14: a primary that was cut off has not paused, so the group waits no longer afterwards."""
+
+from __future__ import annotations
+
+from sim.harness.pause import PAUSE_MS, PausePlay
+
+
+def play(play: PausePlay) -> None:
+    first = play.lead()
+    play.isolate(first)
+    play.pass_time(PAUSE_MS)
+    play.mend()
+    play.pass_time(50)
+    second = play.lead(other_than=first)
+    play.expect(not play.survives(second, 100), "a partition has lengthened the timeout")

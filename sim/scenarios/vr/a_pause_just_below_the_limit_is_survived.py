@@ -1,0 +1,11 @@
+"""N-14: the back-off does not decay while a primary is silent, and ends at its limit."""
+
+from __future__ import annotations
+
+from sim.harness.pause import LIMIT_MS, PausePlay
+
+
+def play(play: PausePlay) -> None:
+    leader = play.back_off(LIMIT_MS - 50)
+    play.expect(play.survives(leader, LIMIT_MS - 50), "a pause below the limit deposes a primary")
+    play.expect(not play.survives(leader, LIMIT_MS + 200), "the group waits beyond its limit")

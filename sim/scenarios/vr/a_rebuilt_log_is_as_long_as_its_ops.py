@@ -1,0 +1,13 @@
+"""S-23: a log is rebuilt around a long gap, and is then lost. Its doubt covers all that it had."""
+
+from __future__ import annotations
+
+from sim.harness.repair import RepairPlay
+
+
+def play(play: RepairPlay) -> None:
+    leader = play.lead()
+    hurt, _ = play.others(leader)
+    play.decide(leader, 24)
+    play.remove_segments(hurt, 2)
+    play.remove_segments(hurt)

@@ -1,0 +1,16 @@
+"""M-7: a primary that is replaced leads until that is decided, and nobody waits for it then."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 2)
+    new = play.blank(leader)
+    play.ask(leader, new)
+    play.turn(play.others(leader, new)[0])
+    second = play.lead(other_than=leader)
+    play.crash(leader)
+    play.decide(second, 2)

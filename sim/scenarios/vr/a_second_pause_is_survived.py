@@ -1,0 +1,13 @@
+"""N-14: a primary that paused and came back makes the group wait out the next such pause."""
+
+from __future__ import annotations
+
+from sim.harness.pause import PAUSE_MS, PausePlay
+
+
+def play(play: PausePlay) -> None:
+    leader = play.back_off()
+    # Together these last several times as long as the back-off takes to decay.
+    for _ in range(10):
+        play.expect(play.survives(leader, PAUSE_MS), "the same pause deposes the next primary")
+        play.pass_time(500)

@@ -1,0 +1,20 @@
+"""SD-2: two of three are left, one of them a primary that has abdicated: its vote is needed."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.pass_time()  # All hear that it is decided: their patience is that of a sound view.
+    backup, dead = play.others(leader)
+    play.crash(dead)
+    play.cut(leader, backup)
+    play.pass_time(200)
+    play.mend()
+    play.pass_time(300)
+    slot = play.leader()
+    play.expect(slot is not None and not play.members[slot].state.is_abdicated, "nobody leads")
+    play.decide(play.lead())

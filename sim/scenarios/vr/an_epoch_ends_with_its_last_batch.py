@@ -1,0 +1,17 @@
+"""M-2: nothing is ordered behind the batch that names the next members."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    slow, lost = play.others(leader)
+    play.crash(lost)
+    new = play.blank(lost)
+    play.freeze(slow)
+    play.ask(leader, new)
+    play.pass_time(60)
+    play.expect(play.members[leader].state.ending is not None, "the epoch does not end")
+    play.expect(not play.members[leader].propose(b"more"), "a batch has two quorums")

@@ -1,0 +1,24 @@
+"""C-18: one run store holds something else at a mark, a backup's or the primary's. Nobody stops."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from fusee.vr.checkpoint.store_duties import Made
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    backup, sound = play.others(leader)
+    for drifted in (backup, leader):
+        play.hold(drifted, Made)
+        play.mark(leader)
+        right = play.members[sound].state.checkpoints.own
+        known = play.members[drifted].state.checkpoints
+        known.made = replace(right, content_id=b"another content.")
+        play.release(Made)
+
+        play.pass_time(500)
+
+        play.expect(known.own == right, f"member {drifted} goes on with a wrong store")

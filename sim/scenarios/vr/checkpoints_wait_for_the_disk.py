@@ -1,0 +1,18 @@
+"""C-2, C-12: a checkpoint holds no more than the log below it, whoever has decided that."""
+
+from __future__ import annotations
+
+from fusee.vr.ready import Write
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    slow, _ = play.others(leader)
+    play.decide(leader)
+    play.hold(slow, Write)
+    play.mark(leader, 2)
+    play.crash(slow)
+    play.start(slow)
+    disk = play.members[slow].disk
+    play.expect(disk.checkpoint.op <= len(disk.frames), "a log ends before its checkpoint")

@@ -1,0 +1,20 @@
+"""H-1: a batch whose body has rotted keeps its place, and is whole again once somebody gave it."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+from sim.protocol.disk import Condition
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 4)
+    hurt, _ = play.others(leader)
+    play.crash(hurt)
+    play.members[hurt].disk.rot(2)
+    play.start(hurt)
+    play.pass_time(100)
+    frames = play.members[hurt].disk.frames
+    play.expect(len(frames) == 4, "what lies behind the damage was cut off")
+    play.expect(frames[1].condition is Condition.WHOLE, "the damaged batch was not repaired")
+    play.expect(play.members[hurt].state.repaired == 1, "nobody hears of the repair")

@@ -1,0 +1,24 @@
+"""C-1: the run store of each member holds something else at a mark, and that is noticed there."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from fusee.vr.log_selection import Diverged
+from fusee.vr.messages import PrepareOk
+from sim.harness.checkpoint import CheckpointPlay
+from sim.scenarios import ScenarioFailed
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    play.mark(leader)
+    try:
+        for backup in play.others(leader):
+            said = play.said(backup, PrepareOk)[-1]
+            other = replace(said.checkpoint, content_id=bytes([backup]) * 16)
+            play.members[leader].hear(backup, replace(said, checkpoint=other))
+    except Diverged:
+        play.crash(leader)
+    else:
+        raise ScenarioFailed("all replicas hold different things, and nobody has noticed")

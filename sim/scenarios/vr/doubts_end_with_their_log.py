@@ -1,0 +1,28 @@
+"""V-11: once a later view has dropped what a member was in doubt about, it has its say again."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    second, third = (leader + 1) % 3, (leader + 2) % 3
+    play.freeze(leader)
+    play.isolate(second)
+    play.order(leader)  # Durable on the third member only, hence not decided.
+    play.settle()
+    play.crash(third)
+    play.members[third].disk.rot_end()
+    play.crash(leader)
+    play.start(leader)
+    play.start(third)
+    play.mend()
+    play.expect(play.lead() == second, "the group does not go on")
+    play.pass_time(20)
+    play.expect(play.members[third].state.is_normal, "the third member does not follow")
+    play.crash(leader)
+    play.crash(second)
+    play.start(second)
+    play.decide(play.lead())

@@ -1,0 +1,20 @@
+"""M-9: a table that a view change has dropped is not in force, whatever is decided instead."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    moved, other = play.others(leader)
+    new = play.blank(moved)
+    play.ask(leader, new)
+    play.end_epoch(leader)
+    play.lose(leader, new)
+    play.settle()
+    second = play.lead(other_than=leader)
+    play.decide(second, 3)
+    play.mend()
+    play.pass_time(300)
+    play.expect(play.epochs(leader, moved, other) == {1}, "a dropped table is in force")

@@ -1,0 +1,22 @@
+"""M-4: of five members two decide nothing, though of three they did."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    friend, _ = play.others(leader)
+    new = [play.blank(3), play.blank(4)]
+    play.ask(leader, *new)
+    play.turn(leader)
+    leader = play.lead()
+    play.decide(leader)
+    friend, *rest = play.others(leader)
+    before = play.members[leader].state.commit_op
+    play.cut(leader, *rest)
+    play.cut(friend, *rest)
+    play.order(leader)
+    play.settle()
+    play.expect(play.members[leader].state.commit_op == before, "two of five decide a batch")

@@ -1,0 +1,25 @@
+"""C-16: where the disk has become full the log is short again at once, though no mark follows."""
+
+from __future__ import annotations
+
+from fusee.vr.checkpoint.store_duties import Build
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    late, _ = play.others(leader)
+    play.isolate(late)
+    play.let_go(leader)
+    play.mend()
+    play.hold(late, Build)
+    play.pass_time(300)
+    base_op = play.base_op(leader)
+    for _ in range(4):
+        play.mark(leader)
+    play.expect(play.base_op(leader) == base_op, "the log does not wait for who is late")
+    state = play.members[leader].state
+    state.is_full, state.is_steady = True, False
+    play.pass_time(50)
+    play.expect(play.base_op(leader) > base_op, "a full disk stays full")
+    play.release(Build)

@@ -1,0 +1,20 @@
+"""J13: who leads with a log that it has only just got goes on from the time of that log."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    play.form(3, kept=0)
+    leader = play.lead()
+    late = 0  # Its clock is behind those of the others.
+    play.expect(leader != late, "the late one leads")
+    play.isolate(late)
+    play.decide(leader, 5)
+    play.pass_time(30)
+    play.mend()
+    play.members[leader].hand_over(late)
+    play.settle()
+    play.expect(play.lead() == late, "the late one does not lead")
+    play.decide(late)

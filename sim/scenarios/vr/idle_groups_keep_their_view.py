@@ -1,0 +1,13 @@
+"""J14: nobody has anything to order for a while, and the same member leads."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    view = play.members[leader].state.view
+    play.pass_time(1_000)
+    play.expect(play.members[leader].state.view == view, "an idle primary was deposed")

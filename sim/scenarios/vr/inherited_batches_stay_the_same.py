@@ -1,0 +1,17 @@
+"""B-1: a batch that a new primary inherits stays that batch, byte for byte."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import Commit
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.pass_time(20)
+    play.drop(Commit)
+    play.decide(leader)  # Only the primary, and its client, know that this is decided.
+    play.crash(leader)
+    play.mend()
+    play.decide(play.lead())

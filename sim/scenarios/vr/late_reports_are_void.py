@@ -1,0 +1,27 @@
+"""VOL-1: a report that was on its way for long says nothing of what its member holds now."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import DoViewChange
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    second, third = (leader + 1) % 3, (leader + 2) % 3
+    play.members[leader].hand_over(second)
+    play.expect(play.lead(other_than=leader) == second, "the lead was not handed over")
+    report = play.said(third, DoViewChange)[-1]
+    play.isolate(leader)
+    play.decide(second)  # Held by the third member too, which had reported its log before.
+    play.crash(second)
+    play.mend()
+    play.drop(DoViewChange)
+    state = play.members[leader].state
+    while state.is_normal or not state.is_primary:
+        play.pass_time()
+    play.members[leader].hear(third, report)
+    play.settle()
+    if play.leader() == leader:
+        play.decide(leader)

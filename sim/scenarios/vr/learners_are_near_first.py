@@ -1,0 +1,19 @@
+"""M-1: nobody is a member before it has the log."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 12)
+    lost, _ = play.others(leader)
+    play.crash(lost)
+    new = play.blank(lost)
+    play.freeze(new)
+    play.ask(leader, new)
+    play.pass_time(60)
+    play.expect(play.epochs(leader) == {1}, "a member without a log")
+    play.thaw(new)
+    play.turn(leader)

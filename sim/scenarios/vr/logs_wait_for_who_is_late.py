@@ -1,0 +1,28 @@
+"""C-16: the log is marked again and again while a late member makes a store of a checkpoint."""
+
+from __future__ import annotations
+
+from fusee.vr.checkpoint.store_duties import Build
+from fusee.vr.messages import Manifest
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    late, _ = play.others(leader)
+    play.isolate(late)
+    play.let_go(leader)
+    play.mend()
+    play.hold(late, Build)
+    play.pass_time(300)
+    for _ in range(4):
+        play.mark(leader)
+    play.release(Build)
+    play.pass_time(300)
+    manifests = [said for _, to, said in play.sent if to == late and isinstance(said, Manifest)]
+    taken = {manifest.checkpoint for manifest in manifests}
+    play.expect(len(taken) == 1, f"it takes {len(taken)} checkpoints, one after the other")
+    base_op = play.base_op(leader)
+    for _ in range(4):
+        play.mark(leader)
+    play.expect(play.base_op(leader) > base_op, "the log waits for nobody")

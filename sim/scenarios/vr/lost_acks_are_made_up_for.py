@@ -1,0 +1,17 @@
+"""N-5: an ack that is lost is said again with the next heartbeat, or nothing is ever decided."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import PrepareOk
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.drop(PrepareOk)
+    play.order(leader)
+    play.settle()
+    play.mend()
+    play.pass_time(20)
+    play.expect(play.members[leader].state.commit_op == 2, "a lost ack was not made up for")

@@ -1,0 +1,14 @@
+"""M-11: who wants other members while some are on their way is refused."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    one, two = play.others(leader)
+    first, second = play.blank(one), play.blank(two)
+    play.expect(play.ask(leader, first), "the primary refuses a wish")
+    play.expect(not play.ask(leader, second), "two wishes at once are taken")
+    play.turn(leader)

@@ -1,0 +1,29 @@
+"""RM-1: power is lost everywhere. What a member knew of another one is in its superblock."""
+
+from __future__ import annotations
+
+from sim.protocol.restored_disk import copy_of
+from sim.scenarios.vr.older_copies_are_noticed import Behind
+
+
+def play(play: Behind) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    forgetful = (leader + 1) % 3
+    play.behind = (leader + 2) % 3
+    copy = copy_of(play.members[forgetful].disk)
+    play.decide(leader)
+    play.pass_time(20)
+    play.members[leader].hand_over(forgetful)
+    play.pass_time(100)
+    for member in play.members:
+        play.crash(member.slot)
+    play.set_back(forgetful, copy)
+    play.start(play.behind)
+    play.pass_time(1_000)
+    if (slot := play.leader()) is not None:
+        play.decide(slot)
+    play.behind = -1
+    play.start(leader)
+    play.decide(play.lead())
+    play.expect(play.members[forgetful].disk.is_barred, "an older copy is believed")

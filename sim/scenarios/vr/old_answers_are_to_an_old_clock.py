@@ -1,0 +1,19 @@
+"""Q-2: what a backup has last heard of one primary is no answer to the next one's heartbeats."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    if leader != 2:  # Its machine has been up the longest.
+        play.members[leader].hand_over(2)
+        leader = play.lead(other_than=leader)
+    play.pass_time(20)
+    play.members[leader].hand_over(0)
+    first = play.lead(other_than=leader)
+    play.decide(first)
+    heard_ns = play.members[first].state.heard_ns
+    latest_ns = max(heard_ns.values())
+    play.expect(latest_ns <= play.members[first].now_ns, "a primary is followed in the future")

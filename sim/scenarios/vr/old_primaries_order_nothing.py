@@ -1,0 +1,20 @@
+"""V-2: a deposed primary's batch comes late, to a member that follows the next one by then."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import Prepare
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.isolate(leader)
+    play.order(leader)
+    second = play.lead(other_than=leader)
+    (third,) = play.others(leader, second)
+    play.pass_time(20)
+    play.expect(play.members[third].state.is_normal, "the third member follows nobody")
+    play.members[third].hear(leader, play.said(leader, Prepare)[-1])
+    play.settle()
+    play.expect(play.members[third].state.head_op == 1, "a deposed primary was followed")

@@ -1,0 +1,23 @@
+"""M-4: a group of one decides alone, also that it is to be three, and then does no more."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import LonePlay
+
+
+def play(play: LonePlay) -> None:
+    leader = play.lead()
+    play.decide(leader, 12)
+    play.crash(leader)
+    play.start(leader)
+    play.lead()  # Nobody's acks will say that the log is decided.
+    new = [play.blank(1), play.blank(2)]
+    play.ask(leader, *new)
+    play.turn(leader)
+    leader = play.lead()
+    play.decide(leader, 2)
+    before = play.members[leader].state.commit_op
+    play.isolate(leader)
+    play.order(leader)
+    play.settle()
+    play.expect(play.members[leader].state.commit_op == before, "one of three decides a batch")

@@ -1,0 +1,15 @@
+"""H-12: a backup that lags tells a member in doubt nothing about what was ordered."""
+
+from __future__ import annotations
+
+from sim.harness.repair import RepairPlay
+
+
+def play(play: RepairPlay) -> None:
+    witness = play.lose_witness()
+    play.remove_segments(witness)
+    play.start(witness)
+    play.mend()
+    play.connect(witness)
+    play.pass_time(500)
+    play.expect(play.leader() is None, "a view begins without a batch that was decided")

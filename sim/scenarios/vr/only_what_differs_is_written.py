@@ -1,0 +1,19 @@
+"""I-5: whose log is that of the new view already writes none of it again."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import Commit
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.pass_time(20)
+    play.drop(Commit)
+    play.decide(leader, 5)
+    play.crash(leader)
+    play.mend()
+    second = play.lead()
+    play.expect("Install" not in play.checkers.owed, "a log was replaced by itself")
+    play.decide(second)

@@ -1,0 +1,20 @@
+"""V-5: disks that take longer than a view may: members wait longer each time, and one begins."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+WRITE_MS = 400
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.crash(leader)
+    play.freeze(*play.others(leader))
+    for _ in range(30):
+        play.pass_time(WRITE_MS)
+        play.end_writes()
+        if play.leader() is not None:
+            return
+    play.expect(False, "each view was left before it could begin")

@@ -1,0 +1,21 @@
+"""M-6: the end of an epoch may lie with somebody who is no member of the next."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    old, behind = play.others(leader)
+    new = play.blank(old)
+    play.ask(leader, new)
+    play.end_epoch(leader)
+    play.lose(behind, new)
+    play.settle()
+    play.expect(play.epochs(leader, old) == {2}, "the old members do not end the epoch")
+    play.crash(leader)
+    play.mend()
+    third = play.lead(other_than=leader)
+    play.expect(third in (behind, new), "who was replaced leads")
+    play.decide(third)

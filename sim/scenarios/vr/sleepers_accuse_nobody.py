@@ -1,0 +1,19 @@
+"""N-12: a member that slept does not take that for the silence of its primary."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import ExitView
+from sim.harness.protocol import MS, GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    sleeper, _ = play.others(leader)
+    play.pass_time(50)
+    said = len(play.said(sleeper, ExitView))
+    play.isolate(sleeper)
+    play.members[sleeper].paused_until_ns = play.now_ns + 500 * MS
+    play.pass_time(490)
+    play.mend()
+    play.pass_time(50)
+    play.expect(len(play.said(sleeper, ExitView)) == said, "a member accuses another of its sleep")

@@ -1,0 +1,25 @@
+"""C-5: a member takes the primary's checkpoint. Until it has it, there is one copy only."""
+
+from __future__ import annotations
+
+from fusee.vr.checkpoint.store_duties import Build, Made
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    hurt, slow = play.others(leader)
+    play.hold(hurt, Made)
+    play.let_go(leader)
+    play.crash(hurt)
+    play.members[hurt].disk.rot(1)
+    play.hold(slow, Made)  # From here on only the primary's store comes to marks.
+    play.mark(leader)
+    play.cut(hurt, slow)
+    play.hold(hurt, Build)
+    play.start(hurt)
+    play.pass_time(50)
+    shared_op = play.members[slow].disk.checkpoint.op
+    for _ in range(3):
+        play.mark(leader)
+    play.expect(play.base_op(leader) <= shared_op, "an unfinished checkpoint counts")

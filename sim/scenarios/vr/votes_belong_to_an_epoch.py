@@ -1,0 +1,17 @@
+"""M-5: who asks to leave a view by another table of members has no vote under this one."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import ExitView
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    view = play.members[leader].state.view
+    for epoch in (0, 2):
+        for slot in play.others(leader):
+            play.members[leader].hear(slot, ExitView(epoch=epoch, view=view))
+    play.settle()
+    play.expect(play.members[leader].state.view == view, "another epoch's votes deposed a primary")

@@ -1,0 +1,20 @@
+"""VOL-1: what one member asks for twice is asked for by one member."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import ExitView
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    deaf, other = play.others(leader)
+    view = play.members[leader].state.view
+    play.cut(leader, deaf)
+    while not (asked := play.said(deaf, ExitView)):
+        play.pass_time()
+    for _ in range(3):  # The network doubles it.
+        play.members[other].hear(deaf, asked[0])
+        play.settle()
+    play.expect(play.members[other].state.view == view, "one member's word moved the group on")

@@ -1,0 +1,24 @@
+"""V-7: a slow member has the log of the new view in memory, and the end of it not on its disk."""
+
+from __future__ import annotations
+
+from fusee.vr.messages import Commit
+from fusee.vr.ready import Write
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    slow = (leader + 2) % 3
+    play.hold(slow, Write)
+    play.drop(Commit)
+    play.order(leader, 4)
+    play.settle()
+    play.crash(leader)
+    while play.members[slow].state.is_normal:
+        play.pass_time()
+    play.mend()
+    play.lead()
+    play.pass_time(50)
+    play.expect(len(play.members[slow].disk.frames) == 5, "the end of the log was never written")

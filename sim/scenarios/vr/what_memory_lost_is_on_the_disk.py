@@ -1,0 +1,23 @@
+"""H-3: a member answers also with batches that it holds on its disk only."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import LoggedPlay
+
+
+def play(play: LoggedPlay) -> None:
+    play.form(3, kept=0)
+    leader = play.lead()
+    play.decide(leader, 6)
+    play.pass_time(30)
+    first, second = play.others(leader)
+    for slot, op in ((first, 2), (second, 4)):
+        play.crash(slot)
+        play.members[slot].disk.rot(op)
+    play.crash(leader)
+    play.start(first)
+    play.start(second)
+    play.pass_time(500)
+    for slot in (first, second):
+        state = play.members[slot].state
+        play.expect(not [*state.tail.damaged()], f"nobody mends the log of member {slot}")

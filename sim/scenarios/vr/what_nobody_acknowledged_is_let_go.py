@@ -1,0 +1,20 @@
+"""8.3: a batch that only one member had, and cannot read, does not keep the group from going on."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    play.isolate(leader)
+    play.order(leader)
+    play.settle()
+    play.crash(leader)
+    play.members[leader].disk.rot(2)
+    play.start(leader)
+    play.mend()
+    play.cut(*play.others(leader))  # So no quorum comes together without it.
+    play.expect(play.lead() == leader, "who hears all does not lead")
+    play.decide(leader)

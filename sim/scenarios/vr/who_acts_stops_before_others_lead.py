@@ -1,0 +1,19 @@
+"""N-13: a slow loop makes the group wait longer; who has not heard of it is not waited for."""
+
+from __future__ import annotations
+
+from sim.harness.protocol import MS, GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    slow, deaf = play.others(leader)
+    play.cut(leader, deaf, one_way=True)
+    play.members[slow].state.lag_ns = 60 * MS
+    for _ in range(100):
+        play.pass_time()
+        right_ns = play.members[leader].state.quorum_ns
+        patience_ns = play.members[deaf].state.silence_ns
+        play.expect(right_ns < patience_ns, "a primary acts when others may lead")
+    play.expect(play.members[slow].state.silence_ns == 600 * MS, "nobody waits longer")

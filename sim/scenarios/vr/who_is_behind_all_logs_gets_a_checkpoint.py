@@ -1,0 +1,15 @@
+"""N-9, C-6: what a member misses is in nobody's log any more. It is given a checkpoint."""
+
+from __future__ import annotations
+
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    behind, _ = play.others(leader)
+    play.decide(leader, 2)
+    play.isolate(behind)
+    base_op = play.let_go(leader)
+    play.expect(base_op > 2, "the logs still hold what is missed")
+    play.decide(leader, 3)

@@ -1,0 +1,21 @@
+"""V-15: next in line is a member that misses much of the log. The others go on without it."""
+
+from __future__ import annotations
+
+from fusee.vr.ready import Stage
+from sim.harness.protocol import GroupPlay
+
+
+def play(play: GroupPlay) -> None:
+    play.form(5, kept=0)
+    leader = play.lead()
+    late = (leader + 1) % 5
+    play.isolate(late)
+    play.decide(leader, 20)
+    play.crash(leader)
+    play.mend()
+    play.hold(late, Stage)  # What it misses takes as long as it takes.
+    silence_ns, since_ns = play.members[late].state.silence_ns, play.now_ns
+    play.decide(play.lead())
+    silences = (play.now_ns - since_ns) / silence_ns
+    play.expect(silences < 2, f"nobody leads for {silences:.1f} silences")

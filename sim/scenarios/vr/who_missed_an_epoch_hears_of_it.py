@@ -1,0 +1,19 @@
+"""M-5: a member that was away when the epoch ended is told by those who were not."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    lost, away = play.others(leader)
+    third = play.blank(lost)
+    play.ask(leader, third)
+    play.end_epoch(leader)
+    play.lose(away)
+    play.settle()
+    play.decide(play.lead(), 2)
+    play.mend()
+    play.pass_time(400)
+    play.expect(play.epochs(away) == {2}, "a member defends an old table")

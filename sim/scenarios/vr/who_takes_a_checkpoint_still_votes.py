@@ -1,0 +1,20 @@
+"""C-8: a member is taking a checkpoint when the primary dies. It votes with what it has."""
+
+from __future__ import annotations
+
+from fusee.vr.checkpoint.store_duties import Build
+from sim.harness.checkpoint import CheckpointPlay
+
+
+def play(play: CheckpointPlay) -> None:
+    leader = play.lead()
+    behind, _ = play.others(leader)
+    play.decide(leader, 2)
+    play.isolate(behind)
+    play.let_go(leader)
+    play.mend()
+    play.hold(behind, Build)
+    play.pass_time(50)
+    play.expect(play.members[behind].state.checkpoints.fetch is not None, "nothing is taken")
+    play.crash(leader)
+    play.lead()

@@ -1,0 +1,16 @@
+"""M-10: a member that was replaced has no vote, though its slot has one."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    old, _ = play.others(leader)
+    new = play.blank(old)
+    play.ask(leader, new)
+    play.turn(leader)
+    play.pass_time(300)
+    play.expect(play.members[new].state.has_vote, "the new member has no vote")
+    play.expect(not play.members[old].state.has_vote, "two members have one slot")

@@ -1,0 +1,21 @@
+"""M-12: a learner that comes back when nobody waits for it any more changes no members."""
+
+from __future__ import annotations
+
+from sim.harness.reconfig import EpochPlay
+
+
+def play(play: EpochPlay) -> None:
+    leader = play.lead()
+    play.decide(leader)
+    one, two = play.others(leader)
+    late, new = play.blank(one), play.blank(two)
+    play.isolate(late)
+    play.ask(leader, late)
+    play.pass_time(60)
+    play.forgo(leader, late)
+    play.mend()
+    play.pass_time(300)
+    play.expect(play.epochs(leader) == {1}, "a member that nobody waits for")
+    play.expect(play.ask(leader, new), "a wish that is over is in the way")
+    play.turn(leader)
