@@ -1,7 +1,7 @@
-"""The run store beside a busy application: how much longer 20,000 rows take than alone.
+"""Measure how much longer the run store takes for 20,000 rows while the application is busy.
 
-The store's thread needs the GIL for nearly all that it does, and gives it away at each statement
-and in its pauses. Row by row it would wait for it 20,000 times.
+The store's thread needs the GIL for nearly all of its work, and releases it at each statement. If
+it wrote one row at a time, it would wait for the GIL 20,000 times.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ LOOP_S = 0.001
 
 
 class Store:
-    """A store, and the runs that begin in it block by block."""
+    """A run store, to which runs are added in blocks."""
 
     def __init__(self, place: Path, rows: int) -> None:
         place.mkdir()

@@ -1,10 +1,10 @@
-"""A directory with very many runs, made in a minute: some run for real, the others are copies.
+"""Build a directory with very many runs in a minute, by copying a few real ones.
 
-An engine parks and finishes a few runs. Then their store is read as chunks and built again, as for
-a replica that was sent a checkpoint, with each of these runs many times under other IDs. The log
-stays as it is, so an engine that opens the directory finds what it left, and more of it.
+An engine parks and finishes a few runs. Its store is then exported as chunks and rebuilt, as from a
+checkpoint, with many copies of each run under other IDs. The log is unchanged, so an engine opens
+the directory as usual.
 
-python -m bench.filled DIR PARKED FINISHED
+    python -m bench.filled DIR PARKED FINISHED
 """
 
 from __future__ import annotations

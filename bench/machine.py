@@ -1,4 +1,4 @@
-"""Where a run happened, and whether the machine was quiet enough for ratios to mean anything."""
+"""Describe the machine, and check that it was quiet enough for the ratios to be valid."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def check_disk(directory: Path) -> None:
 
 
 class CpuShare:
-    """How much of all CPUs others used between two looks."""
+    """The share of all CPUs that other processes used between two samples."""
 
     def __init__(self) -> None:
         self._begun = _cpu_s()

@@ -1,4 +1,4 @@
-"""Runs that an engine parks itself: a storm of timers, and what each of them leaves in memory.
+"""Measure parked runs: a burst of timers, and the memory that each run keeps.
 
 storm DIR COUNT        runs that sleep until the same second: in which order, how late
 park DIR FIRST LAST    runs that wait for a signal, for 30 days at most, until LAST are parked;

@@ -1,4 +1,4 @@
-"""The floor: what one durable 4 KiB write costs here, without Fusee.
+"""Measure the baseline: the cost of one durable 4 KiB write without Fusee.
 
 Written with the bare system call and nothing of the engine: `pwritev` on a file opened with
 O_DIRECT, with RWF_DSYNC, into blocks that were written before (a first write into an
@@ -24,7 +24,7 @@ _DSYNC: int = getattr(os, "RWF_DSYNC", 0)
 
 
 class RawWrites:
-    """One file of a directory and timed durable writes into it."""
+    """Times durable writes to one file."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / "raw-writes"

@@ -1,4 +1,4 @@
-"""Reopening: how fast a log is read back, and how soon a reopened engine commits.
+"""Measure how fast a log is read at open, and how soon a reopened engine commits.
 
     build    runs with documents of about 1 KiB, through an engine, until the log is long enough
     raw      the same files read with O_DIRECT and nothing else: what the disk allows

@@ -1,7 +1,7 @@
-"""Rows: what was measured, what must be reached, and the verdict, which only figures decide.
+"""The rows of a report: measured figures, their limits and the resulting verdict.
 
-A row carries its figures by name and limits on some of them. A limit on a figure that is
-missing or not a number is missed: a measurement that did not happen must never read as a pass.
+A limit on a figure that is missing or not a number counts as missed, so a measurement that did not
+happen never passes.
 """
 
 from __future__ import annotations

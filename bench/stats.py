@@ -1,4 +1,4 @@
-"""The few statistics used here, and how times are printed."""
+"""Statistics and the formatting of times."""
 
 from __future__ import annotations
 

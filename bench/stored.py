@@ -1,4 +1,4 @@
-"""An engine beside very many runs that it does not run: opening, memory, lists, one of them wakes.
+"""Measure an engine with very many stored runs: open time, memory, lists and wake-up.
 
 open DIR            from `Engine.open` to the first durable start
 use DIR PARKED      memory; lists; from a signal to the next step

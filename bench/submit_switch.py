@@ -1,4 +1,4 @@
-"""Where a writer thread starts to pay: inline, thread, and thread with a yielding loop.
+"""Find the write latency above which a writer thread is faster than inline writes.
 
 A loop does CPU-bound turns and always has a write to submit, as an engine under load: each
 iteration is a number of turns, then (if none is in flight) the next write. The device sleeps

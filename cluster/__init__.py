@@ -1,1 +1,1 @@
-"""What runs a real group of replicas: on this machine (`local`), and to break it (`crashtest`)."""
+"""Tools that run, test and monitor real groups of replicas."""

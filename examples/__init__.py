@@ -1,1 +1,1 @@
-"""Programs that use Fusee as an application would. Each is a package with a `__main__`."""
+"""Example programs that use Fusee as an application would."""

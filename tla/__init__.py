@@ -1,1 +1,1 @@
-"""Models of what must hold, and what runs them: `python -m tla.check`."""
+"""TLA+ models of the protocols, and the program that checks them: `python -m tla.check`."""

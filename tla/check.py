@@ -1,4 +1,4 @@
-"""Runs TLC on every model, and on every model with one rule taken away.
+"""Run TLC on every model, and on every model with one rule removed.
 
     python -m tla.check [MODEL...]              what `make tla` runs
     python -m tla.check --nightly [MODEL...]    larger bounds, for hours
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Search:
-    """A model within bounds, with a bug or with none."""
+    """One TLC search: a model, its bounds, and an optional bug."""
 
     model: Model
     bounds: Bounds

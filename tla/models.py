@@ -1,4 +1,4 @@
-"""What is searched: each model with its bounds, what must hold, and the bugs that must be found."""
+"""The models, with their bounds, their properties and the bugs that TLC must find."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ Bounds = dict[str, int | str]
 
 @dataclass(frozen=True)
 class Bug:
-    """A rule taken away: the promise that breaks, and the bounds that differ."""
+    """A removed rule, the property that it violates, and any different bounds."""
 
     breaks: str
     bounds: Bounds = field(default_factory=Bounds)

@@ -1,4 +1,4 @@
-"""Running TLC: one search in a directory of its own."""
+"""Run one TLC search in its own directory."""
 
 from __future__ import annotations
 

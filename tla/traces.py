@@ -1,4 +1,4 @@
-"""Whether what real replicas do is allowed by the model of replication.
+"""Check that the replication model allows what the real replicas do.
 
     python -m tla.traces --seeds 0:20
 
@@ -37,7 +37,7 @@ BATCHES: Final = 24
 
 @dataclass(slots=True)
 class Seen:
-    """A member after one input. `batches` are the views in which its log's batches were ordered."""
+    """A replica's state after one input. `batches` holds the view of each batch in its log."""
 
     member: int
     view: int
@@ -66,7 +66,7 @@ class Seen:
 
 
 class Transcript(Checkers):
-    """Notes what the model can see of each member whenever the checkers look at it."""
+    """Records each replica's state, as the model sees it, whenever the checkers run."""
 
     def __init__(self) -> None:
         super().__init__()

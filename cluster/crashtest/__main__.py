@@ -1,14 +1,14 @@
-"""Hurt a group for a while, and prove that it kept its promises.
+"""Inject faults into a local group, and check that it kept its guarantees.
 
     python -m cluster.crashtest --minutes 20 [--seed N] [--size 5] [--rate 15] [--only kill,pause]
     python -m cluster.crashtest --kills 1000 --rate 3
 
-One fault after the other; after each the group has to be whole again within a minute. At the end
-every order must have ended, and ledger, payment log and the disks of all replicas must agree.
-A seed draws the same faults again, but real processes never run the same way twice.
+Faults come one at a time, and the group must be healthy again within a minute of each. At the end
+every order must have finished, and the ledger, the payment log and all replicas' disks must agree.
+A seed draws the same faults again, but real processes never behave the same way twice.
 
-With --kills there is one fault only, the SIGKILL of the primary, and the times to the next commit
-are told.
+With --kills the only fault is a SIGKILL of the primary, and the test reports the times to the next
+commit.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""What can happen to a group: each fault does its harm, lasts as long as it draws, and says so.
+"""The faults of the crash test. Each lasts for a random time and returns its description.
 
-`peace` undoes whatever a fault has left: links are whole, everybody runs, everybody follows.
+`peace` removes what a fault left behind: it heals the links, restarts the replicas and waits until
+all of them follow the primary.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ TAKEN_STORES = "runs-*.db"
 
 
 class Trouble:
-    """Hurts one group, by one seed."""
+    """Injects faults into one group, drawn from one seed."""
 
     def __init__(self, group: Group, random: Random) -> None:
         self.group = group

@@ -1,6 +1,6 @@
-"""What the disks of a group say when all is over: one log, and every promise in it.
+"""Check that all replicas hold the same log, and that it has every acknowledged order.
 
-Read by the scan alone, with no engine or replica between.
+The logs are read by the recovery scan alone, without an engine or a replica.
 """
 
 from __future__ import annotations

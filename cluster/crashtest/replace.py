@@ -1,4 +1,4 @@
-"""A replica loses its disk, and an empty one takes its place, as by `fusee cluster replace`."""
+"""Replace a replica that lost its disk with an empty one, as `fusee cluster replace` does."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A replica whose wall clock can be set by signals, and otherwise that of `cluster.local`.
+"""A replica of `cluster.local` whose wall clock can be changed by signals.
 
 SIGUSR1    an hour ahead
 SIGUSR2    an hour behind
@@ -30,7 +30,7 @@ AHEAD_US = {signal.SIGUSR1: HOUR_US, signal.SIGUSR2: -HOUR_US, signal.SIGHUP: 0}
 
 
 class SetClock(SystemClock):
-    """The system's clock, but that somebody has set it."""
+    """The system clock with an offset."""
 
     __slots__ = ("ahead_us",)
 

@@ -1,15 +1,15 @@
-"""A real group of replicas on this machine, to look at, to load and to hurt.
+"""A real group of replicas on this machine, for demos, load and faults.
 
-demo        orders flow, the primary is killed five times, and the proofs: `make demo-cluster`
-group       starts a group, ends it, and asks its replicas how they stand
-places      where replicas live: network namespaces, or loopback ports
-ports       those ports, kept from others
-links       the network between them: cut, one-way, slow
-children    their processes
-founding    their directories
-replica     one replica's process
-app         its web server: the part an application would write
-load        customers, and the ledger of what they were told
-judge       ledger and payment log compared
-failover    the clock
+    demo        `make demo-cluster`: kills the primary five times under load and checks the result
+    group       starts and stops a group, and polls its replicas
+    layout      the replicas' addresses: network namespaces, or loopback ports
+    ports       reserves those ports
+    links       the network between the replicas, which can be cut or slowed
+    children    the replicas' processes
+    bootstrap   creates their directories
+    replica     the program of one replica
+    app         its web server: the part that an application would write
+    load        the customers, and the ledger of the answers that they received
+    judge       compares the ledger with the payment log
+    failover    measures failover times
 """

@@ -1,4 +1,4 @@
-"""Start a group on this machine, and do things to it from other terminals.
+"""Start a group on this machine, and control it from other terminals.
 
 python -m cluster.local up [--size 5] [--rate 20] [--disks] [--plain]
 python -m cluster.local status

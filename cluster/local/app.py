@@ -1,12 +1,12 @@
 """The shop behind a web server: a Starlette application that is one replica of a group.
 
-    POST /orders              takes an order; the answer means that it survives everything below
+    POST /orders              takes an order; a successful answer means that it is durable
     POST /orders/ID/review    {"agrees": true}
-    GET  /orders/ID           how it ended, once it has
-    POST /pings/ID            a workflow without steps: nothing but a commit
+    GET  /orders/ID           the order's result, once it has finished
+    POST /pings/ID            a workflow without steps, which costs one commit
 
-Every replica takes every request: what only the primary can answer travels to it. 503 means ask
-again, here or elsewhere, with the same ID: it will be one order however often it is sent.
+Every replica accepts every request, and a backup forwards it to the primary. After a 503, retry on
+any replica with the same ID: the order is placed only once.
 """
 
 from __future__ import annotations

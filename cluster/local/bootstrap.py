@@ -1,4 +1,4 @@
-"""Makes the directories of a new group: each knows its slot and the table of all members."""
+"""Create the directories of a new group, each with its slot and the member table."""
 
 from __future__ import annotations
 

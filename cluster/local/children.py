@@ -1,4 +1,4 @@
-"""Processes of a group on this machine: started, killed, stopped, and gone when we are."""
+"""Start, kill and pause the processes of a local group. They end with their parent."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ CLOSE_S = 15.0
 
 
 class Child:
-    """A module that is run again and again, its words going to one file."""
+    """A module that can be started repeatedly, with its output appended to one file."""
 
     def __init__(
         self, module: str, *arguments: str, log: Path, enter: Sequence[str] = (), **variables: str

@@ -1,6 +1,6 @@
-"""What can be done to a running group, in words: `kill primary`, `cut a b`, `slow a b 50`.
+"""Commands for a running group, such as `kill primary`, `cut a b` and `slow a b 50`.
 
-One line a verb, one text back; the demo's terminal, other terminals and crash tests all speak so.
+Each command is one line and returns one text. The terminals and the crash tests all use them.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ R is a replica's name, or `primary`, or `backup`.
 
 
 class NoSuchVerb(ValueError):
-    """What was said is nothing that can be done; the text says what can."""
+    """The command is not valid. The message lists the valid ones."""
 
 
 class Verbs:
-    """The verbs of one group."""
+    """Executes commands on one group."""
 
     def __init__(self, group: Group) -> None:
         self._group = group

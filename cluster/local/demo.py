@@ -1,4 +1,4 @@
-"""The demo of a group: orders flow, the primary is killed five times, and the proofs.
+"""The group demo: kill the primary five times while orders flow, then check the result.
 
     python -m cluster.local.demo [--dir DIR] [--size 5] [--kills 5] [--rate 30] [--plain]
 
@@ -40,7 +40,7 @@ def say(text: str = "") -> None:
 
 
 class Story:
-    """Lines with the time since the beginning."""
+    """Prints lines with the time since the start."""
 
     def __init__(self) -> None:
         self._begun = time.monotonic()

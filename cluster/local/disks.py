@@ -1,7 +1,7 @@
-"""Disks of replicas: small ones of their own, that can be full, and any, that can fail.
+"""Small disks for replicas, which can fill up, and injected disk failures.
 
-A disk is a file with an ext4 in it, mounted in the replica's namespace only: when that ends, the
-disk is released. From here it is seen through `Place.root`.
+A disk is an ext4 image that is mounted only in the replica's namespace, and is released when that
+namespace ends. This process reaches it through `Place.root`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ INJECT_S = 20.0
 
 
 class NoFault(Exception):
-    """This machine, or this group, cannot have such a fault; the text says why."""
+    """This machine or this group does not support the fault. The message says why."""
 
 
 def attach(place: Place, directory: Path, image: Path) -> None:

@@ -1,7 +1,7 @@
-"""How long a group is without a primary, measured from outside.
+"""Measure from outside how long a group has no primary.
 
-The clock starts with the blow, and stops when the first request that was sent after it
-is acknowledged: a quorum has its commit on disk, under another primary.
+The time starts at the fault. It stops when the first request sent after the fault is acknowledged,
+which means that a quorum has committed it under a new primary.
 
     python -m cluster.local.failover kill [--rounds 100]       or pause, or hand-over
 """
@@ -38,7 +38,7 @@ SETTLE_S = 0.5
 
 
 class NoSuccessor(Exception):
-    """Nothing was committed any more."""
+    """The group committed nothing after the fault."""
 
 
 @dataclass(frozen=True)

@@ -40,7 +40,7 @@ LAG_OPS_MAX = 64
 
 
 class NotReady(Exception):
-    """The group did not get where it should be; the text says what its replicas said."""
+    """The group did not reach the expected state. The message quotes the replicas' status."""
 
 
 Standings = dict[str, StatusReply | None]
@@ -49,7 +49,7 @@ Standings = dict[str, StatusReply | None]
 
 @dataclass(frozen=True)
 class Replica:
-    """One replica: where it lives, and its process."""
+    """One replica: its addresses and its process."""
 
     place: Place
     process: Child
@@ -69,7 +69,7 @@ class Replica:
 
 
 class Group:
-    """The replicas by name, the links between them, and what is known of them."""
+    """The replicas by name, and the links between them."""
 
     def __init__(self, replicas: Sequence[Replica], links: Links, payments: Path) -> None:
         self.replicas = {replica.place.name: replica for replica in replicas}

@@ -1,7 +1,7 @@
-"""What the customers and the payment service know, compared. Pure: no replica is asked.
+"""Compare the customers' ledger with the payment service's log, without asking a replica.
 
-The payment service is a process of its own, with a log on disk; it tells what left the group. The
-ledger tells what the group has promised.
+The payment service is a separate process whose log shows which calls left the group. The ledger
+shows what the group acknowledged.
 """
 
 from __future__ import annotations

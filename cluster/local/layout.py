@@ -1,4 +1,4 @@
-"""Where replicas live: each in a network namespace of its own, or all on loopback ports.
+"""Give each replica its own network namespace, or loopback ports where that is not possible.
 
     host                                    replica a                198.18.7.2
       198.18.7.1:7001  a's address   <--->    7001 its group, 8000 its web server
@@ -34,12 +34,12 @@ COMMAND_S = 60.0
 
 
 class NoNamespaces(Exception):
-    """This machine, or this user, cannot have them; the text says why."""
+    """This machine or this user cannot create network namespaces. The message says why."""
 
 
 @dataclass(frozen=True)
 class Place:
-    """One replica's place."""
+    """The addresses and the namespace of one replica."""
 
     name: str
     group: Address

@@ -1,8 +1,8 @@
-"""Customers: they place orders at a steady rate, whatever happens to the replicas.
+"""Customers who place orders at a steady rate, whatever happens to the replicas.
 
-The loop is open: an order is placed when its time has come, also while earlier ones wait, as
-customers do. Who gets no answer, or a 503, asks the next replica, with the same order ID: that
-is the request's ID too, so it is one order however often it is sent.
+The load is an open loop: each order is placed on schedule, even while earlier ones wait. A customer
+who gets no answer or a 503 retries on the next replica with the same order ID. That is also the
+request ID, so the order is placed only once.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ WAITING_MAX = 2_000
 
 @dataclass
 class Ledger:
-    """What customers were told. It is written when an answer has arrived, not before."""
+    """The answers that customers received. An entry is written only after its answer arrived."""
 
     placed: set[str] = field(default_factory=set[str])
     acknowledged: set[str] = field(default_factory=set[str])
@@ -53,11 +53,11 @@ class Ledger:
 
 
 class GaveUp(Exception):
-    """A customer has asked for too long."""
+    """A customer retried for too long."""
 
 
 class Customers:
-    """Everybody who orders."""
+    """Places the orders."""
 
     def __init__(self, webs: Sequence[Address]) -> None:
         self.ledger = Ledger()

@@ -1,4 +1,4 @@
-"""Loopback ports for replicas, which listen only later, and not while they are dead."""
+"""Reserve loopback ports for replicas, also while the replicas are not running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One HTTP request a connection: what talks to the demo's web servers needs no more."""
+"""A minimal HTTP client that sends one request on each connection."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Unreachable(Exception):
-    """No whole answer came: whether the request was done is unknown."""
+    """No complete answer arrived, so the outcome of the request is unknown."""
 
 
 async def ask(

@@ -1,4 +1,4 @@
-"""Drives the demo: works through the orders, kills the engine on the way, proves the outcome.
+"""Run the demo: process the orders, kill the engine several times, and check the result.
 
     payments  <--- HTTP ---  worker 1, killed
        |                     worker 2, killed ...      one data directory
@@ -32,12 +32,12 @@ VIOLATIONS_SHOWN = 5
 
 
 class DemoBroken(Exception):
-    """Something other than a proof failed; the text says what."""
+    """Something other than a check failed. The message says what."""
 
 
 @dataclass
 class Progress:
-    """What the workers have said so far."""
+    """The events that the workers have reported so far."""
 
     shipped: dict[str, bool] = field(default_factory=dict[str, bool])
     failed: set[str] = field(default_factory=set[str])

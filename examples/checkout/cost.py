@@ -1,7 +1,7 @@
-"""What a step costs on this disk: a chain of steps that do nothing, each waiting for the last.
+"""Measure the cost of a step on this disk, with a chain of steps that do nothing.
 
-Raw durable writes are timed in turns with the chain, in the same directory, so that a noisy
-neighbour costs both alike and the ratio means something.
+Raw durable writes are timed alternately with the chain, in the same directory, so that other load
+on the machine affects both equally.
 """
 
 from __future__ import annotations

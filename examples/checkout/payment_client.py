@@ -1,4 +1,4 @@
-"""How the shop talks to the payment service: one POST a call, from async and from plain code."""
+"""The shop's client of the payment service, for async and synchronous code."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ TIMEOUT_S = 5.0
 
 
 class PaymentServiceDown(Exception):
-    """The service answered 5xx: whether the money moved is unknown, ask again with the same key."""
+    """The service answered 5xx. Money may have moved, so retry with the same key."""
 
 
 class PaymentRefused(NonRetryable):
-    """The service understood and said no; asking again gets the same answer."""
+    """The service declined the call. A retry gets the same answer."""
 
 
 async def call(kind: str, key: str, body: dict[str, str]) -> str:

@@ -1,4 +1,4 @@
-"""A payment service in a process of its own: the witness of the demo.
+"""A payment service in a separate process, whose log the demo checks.
 
 It writes every call to its log, and makes it durable, before it answers. It gives each
 new charge a new random id, so a result that got lost and was asked for again would show.
@@ -33,7 +33,7 @@ PREFIXES = {"charge": "ch", "capture": "cap", "refund": "re"}
 
 @dataclass
 class CallLog:
-    """Appends lines; one flush at a time, and each takes all lines that came during the last."""
+    """Appends lines durably. Each flush covers the lines that arrived during the previous one."""
 
     file: BinaryIO
     waiting: list[asyncio.Future[None]] = field(default_factory=list[asyncio.Future[None]])
@@ -67,7 +67,7 @@ class CallLog:
 
 @dataclass
 class Service:
-    """Knows what it did for which key."""
+    """Remembers the answer for each idempotency key."""
 
     log: CallLog
     luck: Callable[[], float] = random.random

@@ -1,7 +1,7 @@
-"""What the payment service's log says about us. Pure: entries in, violations out.
+"""Check the payment service's log for violations of Fusee's guarantees.
 
-The log is the only witness: it was written by another process, which our crashes do not
-touch, and it holds what left the engine rather than what the engine believes.
+The log is independent evidence. Another process wrote it, the crashes do not affect it, and it
+holds the calls that really left the engine.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Proof:
-    """A claim, how many things it was checked on, and what breaks it."""
+    """A claim, the number of cases checked, and the violations found."""
 
     claim: str
     checked: str

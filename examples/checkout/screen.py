@@ -1,4 +1,4 @@
-"""What the demo prints: a bar under scrolling lines on a terminal, plain lines in a pipe."""
+"""The demo's output: a progress bar on a terminal, plain lines in a pipe."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""The shop: one workflow and its four steps. This is all an application has to write.
+"""The shop: one workflow and its four steps. This is all that an application has to write.
 
-A price is a rate of the moment, so asking twice gives two answers. That is what makes
-the demo honest: a price that a crash takes back, after a charge was sent with it, would
-show at the payment service as one key with two amounts.
+Prices change, so two quotes for one order differ. If a crash lost a quote after its charge had been
+sent, the payment service would see one key with two amounts, and the demo would fail.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""The shop's process: opens the engine and works through the orders, a few dozen at a time.
+"""The shop's process: opens the engine and processes the orders, a few dozen at a time.
 
-It does not know whether it is the first of its kind or comes after a crash. It starts
-every order again; an order that is known is joined, one that is done says so.
+The worker behaves the same on its first start and after a crash. It starts every order again, and
+Fusee joins an order that is running or returns the result of one that has finished.
 
-    python -m examples.checkout.worker DATA      says what it does in JSON, one event a line
+    python -m examples.checkout.worker DATA      reports events as JSON, one on each line
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Requests and answers come out as they went in; foreign bytes are refused, never crash."""
+"""Admin messages survive encoding, and invalid bytes are rejected without a crash."""
 
 from __future__ import annotations
 

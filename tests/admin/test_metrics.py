@@ -1,4 +1,4 @@
-"""Metrics say what `fusee cluster status` says, and nothing that a replica does not know."""
+"""Metrics agree with `fusee cluster status`, and omit what a replica does not know."""
 
 from __future__ import annotations
 

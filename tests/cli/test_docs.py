@@ -1,4 +1,4 @@
-"""docs/cli.md tells of every command, option and exit code that the code has, and of no other."""
+"""docs/cli.md documents exactly the commands, options and exit codes that exist."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every exit code, brought about; and that a script's pipe reads nothing but answers."""
+"""Each exit code is produced, and standard output carries only results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`fusee export`: a small directory of runs that differ, with which new code can be tried."""
+"""`fusee export` writes a small directory of varied runs for replay tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`fusee log inspect` reads a log to its end, says what it is made of, and leaves no trace."""
+"""`fusee log inspect` reads a whole log, reports its contents and changes nothing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`fusee dev --reload`: a change of code starts the workflows anew, in good order."""
+"""`fusee dev --reload` restarts the workflows cleanly when the code changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where calls wait for a primary: some try for all, and nobody waits longer than it takes."""
+"""A few waiting calls probe for a primary, and all continue as soon as one is found."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ten thousand callers that wait in vain do not stop the loop that they wait on."""
+"""Failing ten thousand waiters does not block their event loop."""
 
 from __future__ import annotations
 

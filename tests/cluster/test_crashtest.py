@@ -1,4 +1,4 @@
-"""A brief crash test; and its comparison of disks sees a log that differs."""
+"""A brief crash test passes, and its comparison of disks detects a different log."""
 
 from __future__ import annotations
 

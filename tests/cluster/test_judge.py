@@ -1,4 +1,4 @@
-"""The judge of a group sees every kind of broken promise."""
+"""The judge of a group detects every kind of violation."""
 
 from __future__ import annotations
 

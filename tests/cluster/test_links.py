@@ -1,4 +1,4 @@
-"""The network between local replicas: what is cut waits, one way or both, and comes later."""
+"""Data on a cut link, in one or both directions, waits and arrives after the link heals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ports of a local group are its own, also while none of its replicas listens."""
+"""The ports of a local group stay reserved while its replicas are not listening."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is said to a running group is understood, or the answer says what would be."""
+"""A running group executes valid commands, and lists them in answer to an invalid one."""
 
 from __future__ import annotations
 

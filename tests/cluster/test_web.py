@@ -1,4 +1,4 @@
-"""A web server that is killed while it answers has not answered."""
+"""A partial answer from a killed web server counts as no answer."""
 
 from __future__ import annotations
 

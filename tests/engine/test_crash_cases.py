@@ -1,4 +1,4 @@
-"""Crashes that other engines got wrong, one test a report."""
+"""Crashes that other engines handled wrongly, with one test for each public report."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The checkers of the crash tests, checked: each bug put in on purpose must be seen.
+"""The checkers of the crash tests detect each planted bug.
 
 The bugs come from outside, as a node or a disk that does wrong; the engine is the real one.
 """

@@ -1,4 +1,4 @@
-"""PK-5: that a run is held is known in memory alone, so a parked one stays there."""
+"""A held run stays in memory, because only memory records that it is held (PK-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an engine does with a log that members of a later release write, too (K-4)."""
+"""How an engine handles a log that replicas of a later release also write (K-4)."""
 
 from __future__ import annotations
 

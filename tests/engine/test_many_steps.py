@@ -1,4 +1,4 @@
-"""More steps at once than any queue takes: they wait, and none is lost."""
+"""More steps than any queue holds wait their turn, and none is lost."""
 
 from __future__ import annotations
 

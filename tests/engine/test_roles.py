@@ -1,4 +1,4 @@
-"""An engine that follows, leads and loses the lead is always what the committed log says."""
+"""An engine's state matches the committed log through every change of role."""
 
 from __future__ import annotations
 

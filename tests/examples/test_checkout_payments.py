@@ -1,4 +1,4 @@
-"""The demo's witness is trustworthy: it notes what it did before it says so, once a key."""
+"""The demo's payment service logs each call before it answers, and acts once for a key."""
 
 from __future__ import annotations
 

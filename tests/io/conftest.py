@@ -1,4 +1,4 @@
-"""The owner's loop, whose callbacks run when a test says so, and other processes."""
+"""Fixtures: an event loop whose callbacks the test runs, and child processes."""
 
 from __future__ import annotations
 

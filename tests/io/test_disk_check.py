@@ -1,4 +1,4 @@
-"""The disk check tells what was measured, on what, and what nobody can measure."""
+"""The disk check reports its measurements, the device, and what it cannot measure."""
 
 from __future__ import annotations
 

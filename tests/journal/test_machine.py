@@ -1,4 +1,4 @@
-"""The journal machine alone: numbers calls, compares them, and keeps a mismatch to itself."""
+"""The journal machine numbers calls, compares them on replay, and records a mismatch."""
 
 from __future__ import annotations
 

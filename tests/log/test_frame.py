@@ -1,4 +1,4 @@
-"""Frames: what is written into units comes back, and nothing else is taken for a frame."""
+"""Frames survive encoding into units, and no other bytes are accepted as a frame."""
 
 from __future__ import annotations
 

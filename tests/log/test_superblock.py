@@ -1,4 +1,4 @@
-"""The superblock: a quorum of copies or nothing."""
+"""The superblock is accepted only if a quorum of its copies agree."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A group of three nodes and their seats on one thread, in virtual time.
+"""A group of three nodes and their commit logs on one thread, in virtual time.
 
-Messages, ends of duties and ticks happen in the order of their time; nothing waits, nothing is
-random. `note` keeps what an engine would be told, in order.
+Messages, completed duties and ticks happen in time order, with no waiting and no randomness. `note`
+records the notifications that an engine would receive.
 """
 
 from __future__ import annotations

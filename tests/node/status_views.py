@@ -1,4 +1,4 @@
-"""What people see of a group in virtual time: by `fusee cluster status`, and by its probes."""
+"""The `fusee cluster status` view and the probes of a group in virtual time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decided batches that the disk gives to readers who are too late for memory."""
+"""A reader that is behind the cache gets committed batches from the disk."""
 
 from __future__ import annotations
 

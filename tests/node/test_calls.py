@@ -1,4 +1,4 @@
-"""Engines of three nodes that talk to each other, each from its own loop through its node."""
+"""The engines of three nodes exchange calls, each from its own loop."""
 
 from __future__ import annotations
 

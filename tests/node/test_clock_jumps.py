@@ -1,4 +1,4 @@
-"""A wall clock that is years ahead for a moment moves no time; one that stays there does."""
+"""A brief jump of the wall clock is ignored, and a lasting one is followed."""
 
 from __future__ import annotations
 

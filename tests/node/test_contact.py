@@ -1,4 +1,4 @@
-"""What a backup knows of its primary: when it was heard as such, and how far the group has come."""
+"""A backup tracks when it last heard from the primary, and the group's commit position."""
 
 from __future__ import annotations
 

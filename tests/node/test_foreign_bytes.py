@@ -1,4 +1,4 @@
-"""Whatever comes to the ports of a real group, it goes on committing, in the same reign."""
+"""A real group keeps committing in the same view whatever bytes reach its ports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clocks that do not agree are warned of, by name, once until they agree again."""
+"""A clock that disagrees with the others is named in one warning until it agrees again."""
 
 from __future__ import annotations
 

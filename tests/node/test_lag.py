@@ -1,4 +1,4 @@
-"""The lag of a loop, as its group hears of it."""
+"""The event loop lag that a node reports to its group."""
 
 from __future__ import annotations
 

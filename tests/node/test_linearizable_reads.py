@@ -1,4 +1,4 @@
-"""Q-1: a question is answered when a quorum has confirmed the reign in which it was asked."""
+"""A read is answered only after a quorum confirms the view in which it began (Q-1)."""
 
 from __future__ import annotations
 

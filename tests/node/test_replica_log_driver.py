@@ -1,4 +1,4 @@
-"""Three nodes on real files: what a quorum has committed is there after all have ended."""
+"""Batches that a quorum committed on real files survive the end of all three nodes."""
 
 from __future__ import annotations
 

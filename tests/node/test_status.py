@@ -1,4 +1,4 @@
-"""How a node stands may be asked from any thread, wherever the node's own is interrupted."""
+"""Any thread can read a node's status, wherever the node's thread is interrupted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Run stores that differ, while no quorum says which is right, are told of (C-18)."""
+"""Run stores that differ are reported when no quorum shows which is right (C-18)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A copy of a directory whose log was let go of has its runs, and an identity of its own."""
+"""A clone of a directory with a trimmed log has all its runs and a new identity."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reading a directory that nobody has open: all of it, nothing else, and no trace."""
+"""Reading a closed directory returns all its data and changes nothing."""
 
 from __future__ import annotations
 

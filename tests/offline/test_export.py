@@ -1,4 +1,4 @@
-"""Which runs a sample is chosen from, and that they need not find room in memory."""
+"""An export samples from all runs without holding them in memory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The runs of a directory whose log was let go of are those of its store and of what follows it."""
+"""The runs of a directory with a trimmed log come from its store and the log's tail."""
 
 from __future__ import annotations
 

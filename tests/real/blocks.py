@@ -1,4 +1,4 @@
-"""Every block write of a disk recorded, and every moment of it replayed as a crash.
+"""Record every block write of a disk, and replay each point of the trace as a crash.
 
     python -m tests.real.blocks           a sample of the cuts
     python -m tests.real.blocks --all     every cut of a trace of 500 writes, 1,000 random subsets
@@ -60,7 +60,7 @@ def run_command(*words: str | Path) -> str:
 
 @dataclass(frozen=True)
 class Trace:
-    """What a disk saw, and what had left the victim by when."""
+    """The writes that a disk received, and the outputs that had left the victim at each point."""
 
     start: Path
     entries: list[Entry]
@@ -211,7 +211,7 @@ def mounted_image(janitor: Janitor, image: Path, place: Path) -> Iterator[Path]:
 
 @dataclass
 class Report:
-    """What came of it."""
+    """The results."""
 
     cuts: Counter[str] = field(default_factory=Counter)
     acks_max: int = 0
@@ -223,7 +223,7 @@ class Report:
 
 
 class Replayer:
-    """Crashes a recorded disk at one place after another."""
+    """Simulates a crash at one point of a recorded trace after another."""
 
     def __init__(self, trace: Trace, base: Path, janitor: Janitor, bench: Bench) -> None:
         base.mkdir(parents=True, exist_ok=True)

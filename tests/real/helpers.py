@@ -1,4 +1,4 @@
-"""Helper processes that are spoken to in JSON lines, and never waited for without a bound."""
+"""Helper processes that exchange JSON lines with the tests. Every wait has a timeout."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PATIENCE_S = 300.0
 
 
 class Hangs(AssertionError):
-    """Somebody did not answer in time."""
+    """A helper did not answer in time."""
 
 
 class HelperDied(AssertionError):

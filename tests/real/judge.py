@@ -1,7 +1,7 @@
-"""Judges a victim from outside: what it said and did, against what its disk holds.
+"""Check a victim's outputs against the log on its disk.
 
-Believes two things only: the lines that reached the outside world, and the log on disk, read
-by the scan alone and not by an engine. The promises are those of docs/internals/runtime.md.
+The judge trusts only the lines that reached the outside world, and the log as the recovery scan
+reads it without an engine. The guarantees are those of docs/internals/runtime.md.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def lines_of(file: Path) -> list[Line]:
 
 
 class Judge:
-    """Hears lives in their order, and looks at disks in between."""
+    """Checks each life of a victim in order, and the disk between lives."""
 
     def __init__(self) -> None:
         self.violations: list[str] = []

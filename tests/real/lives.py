@@ -1,4 +1,4 @@
-"""Lives of victims, each with what it said. A bench has a nursery and an outside world."""
+"""Run victims one after another, and collect the output of each life."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def calibrate_as(directory: Path, method: Method, flush_ns: int = INLINE_NS) -> 
 
 @dataclass(frozen=True)
 class Life:
-    """How one life went."""
+    """The outcome of one life of a victim."""
 
     status: int
     lines: list[Line]
@@ -63,7 +63,7 @@ def _text(errors: Path) -> str:
 
 
 class Bench:
-    """Where victims live, one at a time. A context manager: leaving it ends everything."""
+    """Runs one victim at a time. Leaving the context manager ends all its processes."""
 
     def __init__(self, place: Path, recorder: Path | None = None) -> None:
         place.mkdir(parents=True, exist_ok=True)

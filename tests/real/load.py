@@ -1,4 +1,4 @@
-"""A load of numbered orders, each with everything in it, from as many clients as it is told."""
+"""A workload of numbered orders that use every feature, from any number of clients."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ _PR_SET_PDEATHSIG = 1
 
 
 class Nursery(Helper):
-    """The tests' end."""
+    """The tests' client of the nursery process."""
 
     def __init__(self) -> None:
         super().__init__("tests.real.nursery")

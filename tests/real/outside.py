@@ -1,4 +1,4 @@
-"""The outside world of a victim: the service its steps call, and everything it was told.
+"""The outside world of a victim: the service that its steps call, and a log of its outputs.
 
     python -m tests.real.outside SOCKET [RECORDER_SOCKET]
 
@@ -29,7 +29,7 @@ from tests.real.helpers import Helper
 
 
 class Outside(Helper):
-    """The tests' end."""
+    """The tests' client of the outside process."""
 
     def __init__(self, address: Path, recorder: Path | None = None) -> None:
         self.address = address

@@ -1,4 +1,4 @@
-"""Power cuts on the lossy file system: what was not flushed is gone, and the process with it.
+"""Cut the power on the lossy file system: the process dies and unflushed data is lost.
 
     python -m tests.real.powercuts            a few kills under load, a spread of cuts
     python -m tests.real.powercuts --all      100 kills under load, a cut in every request
@@ -130,7 +130,7 @@ def lossy(base: Path, ground: Ground) -> Iterator[LossyPlace]:
 
 @dataclass
 class Report:
-    """What came of it."""
+    """The results."""
 
     cuts: Counter[str] = field(default_factory=Counter)
     kills: int = 0

@@ -56,7 +56,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Setup:
-    """On what the workload runs."""
+    """The configuration on which the workload runs."""
 
     method: Method
     flush_ns: int = INLINE_NS
@@ -113,7 +113,7 @@ class Series:
 
 @dataclass
 class Outcome:
-    """What came of one fault."""
+    """The result of one fault."""
 
     injection: Injection
     was_hit: bool

@@ -1,4 +1,4 @@
-"""What is missing here is said, and what can be had is used."""
+"""The capability check reports what this machine lacks, and finds what it has."""
 
 from __future__ import annotations
 

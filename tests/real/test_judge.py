@@ -1,4 +1,4 @@
-"""The judge sees what it is there to see: each test shows it one violation."""
+"""The judge detects each kind of violation."""
 
 from __future__ import annotations
 

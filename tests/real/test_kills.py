@@ -1,7 +1,6 @@
-"""Twenty SIGKILLs of a process under load, judged from outside it.
+"""Kill a process under load twenty times, and check it from outside.
 
-The judge believes two things only: what reached the outside world, a process of its own that
-has each line on its disk before it answers; and the log.
+The judge trusts only the log and the outputs that a separate process recorded durably.
 """
 
 from __future__ import annotations

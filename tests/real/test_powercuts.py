@@ -1,4 +1,4 @@
-"""Power cuts, errors, rot and lies of a disk, on the lossy file system.
+"""Power cuts, I/O errors, bit rot and lost writes on the lossy file system.
 
 More of the first: `python -m tests.real.powercuts --all`.
 """

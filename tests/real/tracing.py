@@ -1,4 +1,4 @@
-"""strace attached to a victim: it injects one fault at one system call, and says what it saw.
+"""Attach strace to a victim, inject one fault at one system call, and parse the trace.
 
 `when=N` counts the calls of one name in one thread, from the moment of attaching. A signal is
 delivered at the entrance of the call, so a SIGKILL at call N is a crash between N-1 and N.

@@ -1,7 +1,7 @@
-"""The program that is killed, cut off and lied to: one engine, one workload, one life.
+"""The program that the real-fault tests kill: one engine with one workload.
 
-Runs in a child of the nursery. Everything that leaves the engine is said on the line to the
-outside world at the moment it leaves. The exit code tells how the life ended.
+It runs in a child of the nursery, and reports each output of the engine to the outside world at the
+moment when it leaves. The exit code says how the process ended.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class ForgetfulDevice(FileDevice):
 
 
 class DeafDevice(FileDevice):
-    """Takes every error of a write for success."""
+    """Ignores every write error."""
 
     def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
         fd = os.open(self.directory / file, os.O_WRONLY)
@@ -94,7 +94,7 @@ class OutsideService:
 
 
 class OutsideLedger:
-    """What the shop's client tells: it goes out at once."""
+    """Reports what the shop's client observes to the outside world at once."""
 
     def __init__(self, line: Line) -> None:
         self._line = line

@@ -1,4 +1,4 @@
-"""Bytes of another time or hand: decode errors name the field."""
+"""Decode errors for payloads of other versions or writers name the field."""
 
 from datetime import datetime
 from decimal import Decimal

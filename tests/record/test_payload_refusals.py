@@ -1,4 +1,4 @@
-"""What would not come back as it was is refused by name, with the fix."""
+"""A value that would not survive encoding is rejected by name, with the fix."""
 
 import io
 import math

@@ -1,4 +1,4 @@
-"""What is written comes back: every type, with and without annotation."""
+"""Every supported type survives encoding, with and without an annotation."""
 
 import base64
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Who leads has the log marked each time that it has grown by so much."""
+"""The primary writes a mark each time the log has grown by the configured amount."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `@workflow` takes."""
+"""Which functions and options `@workflow` accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The language in which runs are asked for: text to tree and back, and what it refuses."""
+"""The query language: parsing, printing and rejected input."""
 
 from __future__ import annotations
 

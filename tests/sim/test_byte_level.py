@@ -1,4 +1,4 @@
-"""The byte level: clean, the same in every process, and not blind."""
+"""Seeds of the byte level are clean, deterministic and able to detect bugs."""
 
 from __future__ import annotations
 

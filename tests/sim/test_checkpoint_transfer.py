@@ -1,4 +1,4 @@
-"""A store on its way between whole replicas, cut off at each write; and who judges stores."""
+"""Checkpoint transfers interrupted at each write, and the checker of run stores."""
 
 from __future__ import annotations
 

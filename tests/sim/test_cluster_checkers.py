@@ -1,4 +1,4 @@
-"""What watches a group of whole replicas is shown things that must not be, and says so."""
+"""The checkers of the cluster level report planted violations."""
 
 from __future__ import annotations
 

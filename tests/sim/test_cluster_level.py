@@ -1,4 +1,4 @@
-"""Whole groups of three: all seeds are clean, and the world around them behaves like one."""
+"""Seeds of the cluster level are clean, and its simulated world behaves correctly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ctrl-C and closed pipes: the commands end at once and quietly, and keep what they know."""
+"""On Ctrl-C or a closed pipe the commands exit quietly and keep their results."""
 
 from __future__ import annotations
 

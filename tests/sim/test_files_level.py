@@ -1,4 +1,4 @@
-"""The files level: seeds are clean and the same each time, and its disk is as bad as it says."""
+"""Seeds of the files level are clean and deterministic, and its disk injects its faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whole engines whose stores are in real files: seeds are clean, the same each time, and hurt."""
+"""Seeds of engines with stores in real files are clean, deterministic and inject faults."""
 
 from __future__ import annotations
 

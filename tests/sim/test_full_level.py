@@ -1,4 +1,4 @@
-"""The full level: its marks tell what happened, not what was drawn."""
+"""The coverage marks of the full level show what happened, not what was planned."""
 
 from __future__ import annotations
 

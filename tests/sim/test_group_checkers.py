@@ -1,4 +1,4 @@
-"""The checkers of a group are shown broken states, each at the moment at which it is to look."""
+"""The checkers of a group detect broken states at the moments when they run."""
 
 from __future__ import annotations
 

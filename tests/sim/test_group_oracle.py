@@ -1,4 +1,4 @@
-"""Whether a group must go on is told from its disks; beyond its promise it stops or goes on so."""
+"""The oracle decides from the disks whether a group must make progress."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The recoverability oracle, on disks that are damaged to measure."""
+"""The recoverability oracle, on disks with chosen damage."""
 
 from __future__ import annotations
 

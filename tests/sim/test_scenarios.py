@@ -1,4 +1,4 @@
-"""The directed scenarios: the product of today keeps what each of them claims."""
+"""Every directed scenario passes."""
 
 from __future__ import annotations
 

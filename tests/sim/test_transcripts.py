@@ -1,4 +1,4 @@
-"""What real replicas do is made of steps of the model, and what they never do is not."""
+"""The model allows what real replicas do, and rejects planted deviations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Feeds a store from a log that everybody can write down again, and tells what it has applied."""
+"""Feed a store from a reproducible log, and print each batch that it has applied."""
 
 from __future__ import annotations
 

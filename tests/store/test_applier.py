@@ -1,4 +1,4 @@
-"""The keeper applies what it is fed, in time, in order, and bounded; a failure stops nobody."""
+"""The applier writes batches promptly, in order and in bounded memory, and survives errors."""
 
 from __future__ import annotations
 

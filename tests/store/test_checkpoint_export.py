@@ -1,4 +1,4 @@
-"""A store travels as chunks, the same from every replica, and comes out as it went in."""
+"""Every replica exports the same chunks, and they rebuild an identical store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One flipped bit anywhere in a run store: each answer is the true one, or damage is told."""
+"""After one flipped bit in a run store, each answer is correct or reports corruption."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Closed runs go at marks with everything that is theirs; ordinals never come again (RS-9)."""
+"""Closed runs are deleted at marks with all their rows; ordinals are never reused (RS-9)."""
 
 from __future__ import annotations
 

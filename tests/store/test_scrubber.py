@@ -1,4 +1,4 @@
-"""A run store is looked through for damage, some rows at a time (RS-22)."""
+"""The scrubber checks a run store for corruption a few rows at a time (RS-22)."""
 
 from __future__ import annotations
 

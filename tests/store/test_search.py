@@ -1,4 +1,4 @@
-"""Lists and counts of the run store say what a look at each run says, whatever was asked."""
+"""Lists and counts from the run store match a direct evaluation on each run."""
 
 from __future__ import annotations
 

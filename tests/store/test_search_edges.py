@@ -1,4 +1,4 @@
-"""Lists at their edges: the largest queries, forged cursors, answers that are broken off."""
+"""Edge cases of lists: the largest queries, forged cursors and interrupted searches."""
 
 from __future__ import annotations
 

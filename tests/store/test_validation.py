@@ -1,4 +1,4 @@
-"""Which databases are believed, what happens instead, and that damage is noticed (RS-6, RS-7)."""
+"""Which databases are trusted at open, the fallback, and detection of damage (RS-6, RS-7)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Tests as coroutines: run to their end, and silent afterwards.
+"""Run tests as coroutines, and fail them if asyncio logs a problem afterwards.
 
-What asyncio only tells when an object is collected ("Task was destroyed", "exception was never
-retrieved") fails the test that caused it.
+Warnings that asyncio gives only when an object is collected ("Task was destroyed", "exception was
+never retrieved") fail the test that caused them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A small workflow for tests in other processes: as many steps as it is told."""
+"""A small workflow with a given number of steps, for tests in other processes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The disk of one process: the process dies at a call we choose, and leaves an image.
+"""A disk on which the process dies at a chosen call, leaving an image for recovery.
 
     lost      nothing of the call landed
     landed    all of it landed, but nobody was told
@@ -41,7 +41,7 @@ class Failure:
 
 
 class CrashDevice(RamDevice):
-    """A RAM device with deaths, failures and lies."""
+    """A RAM device that can kill its process, fail calls or lose writes."""
 
     def __init__(self, *, flush_ns: int = 100_000) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""A log on a disk that is damaged to measure, and what its next opening must say."""
+"""Build a log, damage it at chosen places, and check what the next open reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A process that has no descriptor left."""
+"""Use up all file descriptors of the process."""
 
 from __future__ import annotations
 

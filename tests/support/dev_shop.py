@@ -61,7 +61,7 @@ async def failing(ctx: Context) -> None:
 
 
 class Mark:
-    """A file in which a slow step tells how far it is, and a second one that lets it end."""
+    """A file in which a slow step reports its progress, and a second file that lets it finish."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

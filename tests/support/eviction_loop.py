@@ -1,8 +1,7 @@
-"""An event loop on which an engine keeps no code in memory: after each turn it is replayed.
+"""An event loop on which an engine evicts and replays each run after every turn.
 
-An engine runs on the loop it is given. This one lets it take one turn at a time, and then takes
-out of memory whose turn recorded something, with steps in flight and all. So whatever a test
-claims of a workflow is claimed of its replay too, after every operation.
+The loop lets the engine take one turn at a time, and then evicts each run that recorded something,
+even with steps in flight. Every test of a workflow thus also tests its replay after each operation.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class ForgettingLoop(LoopAhead):
-    """asyncio's own loop, but for the engines on it."""
+    """asyncio's loop, which also evicts the runs of its engines."""
 
     def __init__(self) -> None:
         super().__init__()

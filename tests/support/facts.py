@@ -1,4 +1,4 @@
-"""What the disk of a crash test knows of every run; see `fusee.testing.checkers.facts`."""
+"""The durable records of each run in a crash test; see `fusee.testing.checkers.facts`."""
 
 from __future__ import annotations
 

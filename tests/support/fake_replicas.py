@@ -1,4 +1,4 @@
-"""Replicas as operators meet them: a real listener, behind which each answer is a test's."""
+"""Replicas with a real listener, whose answers to operators are given by the test."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.replica_statuses import standing
 
 
 class Nobody:
-    """A node that is told nothing: there are no other replicas here."""
+    """A node that ignores peer events, since there are no other replicas."""
 
     def on_message(self, slot, message): ...
     def on_connected(self, slot): ...

@@ -1,4 +1,4 @@
-"""Copies a log into a new directory again and again, killed at the first write, the second, ...
+"""Clone a log repeatedly, and kill the process at the first write, the second, and so on.
 
     python -m tests.support.interrupted_copy NEWDIR
 
@@ -23,7 +23,7 @@ NEW = NewGroup(b"n" * 16, b"i" * 16)
 
 
 class DyingDevice(FileDevice):
-    """Ends its process before the write that comes after so many others."""
+    """Ends its process after a given number of writes."""
 
     left = 0
 

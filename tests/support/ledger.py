@@ -1,4 +1,4 @@
-"""The outside of a crash test: a service that logs every call, and the ledger of what was seen.
+"""The outside world of a crash test: a service that logs every call, and a ledger of outputs.
 
 The ledger and its promises are those of the simulator; here every scenario starts each ID once.
 """

@@ -1,4 +1,4 @@
-"""What is alive in this process: counted before and after, to see what stayed behind."""
+"""Count the live objects of this process before and after a test, to find leaks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What tests of lost groups have in common: a run that waits, and commands beside engines."""
+"""Helpers for tests of groups that lost their quorum."""
 
 from __future__ import annotations
 

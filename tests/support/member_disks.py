@@ -1,4 +1,4 @@
-"""The disk of one member for nodes under test: in memory, late, at once, or failing."""
+"""In-memory disks for nodes under test, whose writes finish at once, finish late or fail."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The log of one member of a group, on a RAM device, with short ways to do a replica's duties."""
+"""The log of one replica on a RAM device, with helpers that carry out a replica's duties."""
 
 from __future__ import annotations
 

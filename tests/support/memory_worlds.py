@@ -1,4 +1,4 @@
-"""An engine on a log in memory that is kept, with a clock of its own, and reopened at will.
+"""An engine with its own clock on an in-memory log, which a test can reopen at any prefix.
 
     async with opened(checkout) as world:
         await world.finish(world.engine.run(checkout, "o-1"))     # sleeps take no time
@@ -45,7 +45,7 @@ MORNING_US = 1_750_000_000_000_000
 
 
 class StillClock:
-    """Time that moves only when told."""
+    """A clock that advances only when the test advances it."""
 
     def __init__(self, now_us: int = MORNING_US) -> None:
         self.now_us = now_us

@@ -48,7 +48,7 @@ class RamLog:
 
 
 class Member:
-    """One replica: its thread, and the seat of an engine on the test's loop."""
+    """One replica: its node thread, and its commit log on the test's loop."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Nodes that are slow, die, or lie: what a crash test puts between an engine and its log."""
+"""Slow, dying or lying nodes, which a crash test puts between an engine and its log."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def remade(node: LocalNode, node_class: type[LocalNode]) -> LocalNode:
 
 
 class WatchedNode(LocalNode):
-    """Tells a subclass of every append of one group."""
+    """Notifies a subclass of every append."""
 
     def __init__(self, state: ReplicaState, storage: Storage, clock: Clock) -> None:
         super().__init__(state, storage, clock)
@@ -65,7 +65,7 @@ class DyingNode(WatchedNode):
 
 
 class EagerNode(LazyNode):
-    """Says "committed" as soon as something was appended, for groups that `is_early` picks."""
+    """Reports a commit before the write, for the groups that `is_early` selects."""
 
     told = Ticket(0)
 

@@ -1,4 +1,4 @@
-"""Processes that own a directory, played by a thread of this one."""
+"""Stand-ins for a process that owns a directory, each in a thread of this process."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Loop:
 
 
 class LiveEngine:
-    """An engine in another thread: whoever asks it has to go through its socket."""
+    """An engine in another thread, which can be reached only through its socket."""
 
     def __init__(self, directory, workflows=None):
         self.thread = Loop()
@@ -92,7 +92,7 @@ def live(directory, workflows=None):
 
 
 class StrangeTarget:
-    """An engine in a state that is hard to bring about: each call does what the test says."""
+    """An admin target whose calls do what the test specifies."""
 
     def __init__(self, act, check_usable=lambda: None):
         self._act = act

@@ -164,7 +164,7 @@ class Numbers(pydantic.RootModel[list[int]]):
 
 @dataclass
 class Picky:
-    """Its field may be changed to what its constructor refuses."""
+    """A class whose field can be set to a value that its constructor rejects."""
 
     a: int
 

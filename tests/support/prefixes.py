@@ -1,4 +1,4 @@
-"""The heart of the replay tests: after a crash at any point, a run goes on as if there was none.
+"""Check that a run continues identically after a crash at any point.
 
 A scenario is run once to its end. Then, for each ticket of its log, an engine is opened on the
 log up to there, as a crash would have left it, and driven again. `drive` must be repeatable: it

@@ -1,4 +1,4 @@
-"""Asking for a replica's health as a balancer does: over a socket, one request a connection."""
+"""Probe a replica's health as a load balancer does, with one request on each connection."""
 
 from __future__ import annotations
 

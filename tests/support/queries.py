@@ -1,4 +1,4 @@
-"""Queries for runs as hypothesis draws them, and what they mean, said without a database."""
+"""Hypothesis strategies for search queries, and a reference evaluator without a database."""
 
 from __future__ import annotations
 

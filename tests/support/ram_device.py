@@ -16,7 +16,7 @@ UNIT_SIZE = 512
 
 
 class PowerLost(BaseException):
-    """The process is gone; nothing it would have done next happens."""
+    """The simulated process has died."""
 
 
 class RamDevice:

@@ -1,4 +1,4 @@
-"""What replicas say of themselves to operators, without the replicas."""
+"""Build the status replies of replicas without running any."""
 
 from __future__ import annotations
 

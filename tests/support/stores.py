@@ -1,4 +1,4 @@
-"""Everything that a run store says."""
+"""Read the whole content of a run store, for comparisons."""
 
 from __future__ import annotations
 

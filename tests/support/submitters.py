@@ -1,4 +1,4 @@
-"""Ways to get a frame onto a device: at once, or when the test says so."""
+"""Submitters that write a frame at once, or when the test releases it."""
 
 from __future__ import annotations
 

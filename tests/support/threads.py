@@ -1,4 +1,4 @@
-"""Which threads a test began: those of earlier ones may still end meanwhile."""
+"""Find the threads that a test started, ignoring those of earlier tests."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import threading
 
 
 class NewThreads:
-    """The threads that live and did not when this was made."""
+    """The live threads that were started after this object was created."""
 
     def __init__(self) -> None:
         self._before = set(threading.enumerate())

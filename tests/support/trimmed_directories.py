@@ -1,4 +1,4 @@
-"""Directories of closed engines whose log has been let go of: the run store alone has its runs."""
+"""Build directories whose log was trimmed, so that only the run store has their runs."""
 
 from __future__ import annotations
 

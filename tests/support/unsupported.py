@@ -1,4 +1,4 @@
-"""What this Python cannot simulate is skipped, with the reason."""
+"""Skip a test, with the reason, if this Python cannot run its simulation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A program of its own: which task runs what a workflow hands to `asyncio.wait_for`."""
+"""A program that reports which task runs the awaitable passed to `asyncio.wait_for`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One application, its disk and the world around it, through any number of lives.
+"""One application with its disk and its outside world, across any number of restarts.
 
     world = World(scenario)
     world.live(Death(call=17, fate="landed"))    dies there, or finishes

@@ -1,4 +1,4 @@
-"""Workflows whose journals are replayed. What the environment says stands for changed code."""
+"""Workflows for replay tests. Environment variables stand in for changes of the code."""
 
 from __future__ import annotations
 

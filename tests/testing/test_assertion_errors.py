@@ -1,4 +1,4 @@
-"""Wherever a test's own code finds something wrong, the test fails and names its seed."""
+"""A failed assertion anywhere in a simulated test fails the test and names its seed."""
 
 from __future__ import annotations
 

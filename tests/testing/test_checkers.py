@@ -1,6 +1,6 @@
-"""Each checker of durable facts speaks when its rule is broken, and is silent just before.
+"""Each checker of durable facts reports a violation of its rule, and nothing just short of one.
 
-In a seed several checkers see most bugs, so one that has gone blind would not be missed there.
+Several checkers detect most bugs in a seed, so a campaign would not notice one broken checker.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a dead process had open is unwound where it died, and nobody hears of it."""
+"""The code of a dead simulated process is unwound without visible effects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a dead process still does while it is taken apart leaves no trace in its world."""
+"""The teardown of a dead simulated process leaves no trace in its world."""
 
 from __future__ import annotations
 

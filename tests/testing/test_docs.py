@@ -1,4 +1,4 @@
-"""docs/testing.md: its tests are tests that pass, and it tells of everything that there is."""
+"""The tests in docs/testing.md pass, and the page covers the whole public testing API."""
 
 from __future__ import annotations
 

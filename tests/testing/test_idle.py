@@ -1,4 +1,4 @@
-"""Whoever watches a world hears when its process has nothing to do."""
+"""A world notifies its watcher when its process is idle."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ledger: what was durable or told once is looked for on every later disk."""
+"""The ledger checks every later disk for whatever was durable or acknowledged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What crashes, evictions and months do to a run that sleeps, and to who waits for it."""
+"""A sleeping run and its waiters survive crashes, evictions and months of virtual time."""
 
 from __future__ import annotations
 

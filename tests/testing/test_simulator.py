@@ -1,4 +1,4 @@
-"""A user's workflows in the simulator: time is free, processes die, a seed is one run."""
+"""A user's workflows in the simulator: virtual time, crashes and repeatable seeds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the simulator is given wrongly is refused with a text that says what is right."""
+"""Wrong arguments to the simulator get errors that say what to pass."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Code that says when it is unwound: workflows, steps, and the async generators of both."""
+"""Workflows, steps and async generators that report when they are unwound."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The time of a group is right by a sound clock, whichever f of its clocks are wrong."""
+"""A group's time follows a correct clock, whichever f of its clocks are wrong."""
 
 from __future__ import annotations
 

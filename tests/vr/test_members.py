@@ -1,4 +1,4 @@
-"""Members are known by their incarnation; everybody else has a number behind all slots."""
+"""Members are identified by their incarnation; non-members get numbers after all slots."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long members wait for each other follows how late their loops wake."""
+"""The silence timeout follows the event loop lag of the members."""
 
 from __future__ import annotations
 

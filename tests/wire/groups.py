@@ -1,4 +1,4 @@
-"""A group of three, as each of its replicas knows it."""
+"""The identities of the three replicas of a test group."""
 
 from __future__ import annotations
 

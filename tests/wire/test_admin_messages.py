@@ -1,4 +1,4 @@
-"""Operators at a replica's listener: let in by name, and foreign bytes are no question."""
+"""The handshake and messages of operators, and the rejection of invalid bytes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls as they travel: what is said is heard, and foreign bytes are refused by one error."""
+"""Forwarded calls survive encoding, and invalid bytes raise one kind of error."""
 
 from __future__ import annotations
 

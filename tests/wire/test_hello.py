@@ -1,4 +1,4 @@
-"""Who is let in: each claim is checked by both sides, and a refusal says what to do."""
+"""Both sides check each claim of the handshake, and a refusal says what to do."""
 
 from __future__ import annotations
 

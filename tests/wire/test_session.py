@@ -1,4 +1,4 @@
-"""Sessions: what one replica says the other hears, and foreign bytes end them by name."""
+"""A session delivers messages intact, and invalid bytes end it with a named reason."""
 
 from __future__ import annotations
 

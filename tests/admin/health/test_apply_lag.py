@@ -1,4 +1,4 @@
-"""A lag is measured by one clock, and is never said to be longer than it is."""
+"""The apply lag is measured on one clock and is never overstated."""
 
 from __future__ import annotations
 

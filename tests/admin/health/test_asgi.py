@@ -1,4 +1,4 @@
-"""A replica's health in somebody's own ASGI application."""
+"""The health endpoints, mounted in a user's ASGI application."""
 
 from __future__ import annotations
 

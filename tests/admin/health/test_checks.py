@@ -1,4 +1,4 @@
-"""What a replica may say of its health: no more than it can prove, and nothing beside the point."""
+"""Each probe passes only on evidence, and depends only on the checks that concern it."""
 
 from __future__ import annotations
 

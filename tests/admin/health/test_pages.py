@@ -1,4 +1,4 @@
-"""What probes read: lines for people, JSON for programs, and the same verdict in both."""
+"""The text and JSON forms of each health page give the same verdict."""
 
 from __future__ import annotations
 

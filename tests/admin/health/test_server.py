@@ -1,4 +1,4 @@
-"""The health port: whoever connects and whatever it sends, probes are answered."""
+"""The health port keeps answering probes whatever other clients send."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A group grows by two blank replicas at once, and says why where it cannot."""
+"""A group grows by two blank replicas at once, or the plan explains why it cannot."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A group is given up only where it is lost, and its newest log that can be had goes on."""
+"""Recovery is allowed only for a lost quorum, and uses the newest available log."""
 
 from __future__ import annotations
 

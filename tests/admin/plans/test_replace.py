@@ -1,4 +1,4 @@
-"""A replica takes a member's place only if it is blank, and the same command may come again."""
+"""Only a blank replica can replace a member, and the command can be repeated."""
 
 from __future__ import annotations
 

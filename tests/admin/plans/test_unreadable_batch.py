@@ -1,4 +1,4 @@
-"""People are told which batch is open, who says what of it, and whom to bring back first."""
+"""The plan names the unreadable batch, each replica's report, and replicas to restart."""
 
 from __future__ import annotations
 

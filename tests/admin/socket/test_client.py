@@ -1,4 +1,4 @@
-"""Asking the owner of a directory: who dies while it answers is lost, not misunderstood."""
+"""The client reports a lost owner when the owner dies in the middle of an answer."""
 
 from __future__ import annotations
 

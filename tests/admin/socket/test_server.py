@@ -1,4 +1,4 @@
-"""The socket of an engine: it serves what is ours, and nothing that connects can disturb it."""
+"""The admin socket serves valid requests, and no client can disturb the engine."""
 
 from __future__ import annotations
 

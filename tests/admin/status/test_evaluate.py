@@ -1,4 +1,4 @@
-"""The state of a group from what its replicas say: never better than that, and never older."""
+"""The state of a group is never better or older than its replicas' replies show."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Asking replicas over real sockets: one live member suffices, and the silent are told apart."""
+"""Polling over real sockets needs one live member, and classifies those that do not reply."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators over TLS: any certificate of the cluster is let in, and others are told why not."""
+"""Operators connect with any certificate of the cluster; others get a clear refusal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`fusee cluster decide` says of a batch only what the last look shows."""
+"""`fusee cluster decide` reports a batch's state only from the latest poll."""
 
 from __future__ import annotations
 

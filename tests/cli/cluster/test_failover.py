@@ -1,4 +1,4 @@
-"""`fusee cluster failover`, `fusee node`: done, refused and not known yet are three things."""
+"""`fusee cluster failover` and `fusee node` distinguish done, refused and unknown outcomes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An address may lead into another group by now: commands keep to the one that is meant."""
+"""Commands stay with the intended group when an address now belongs to another one."""
 
 from __future__ import annotations
 

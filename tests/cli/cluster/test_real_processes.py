@@ -1,4 +1,4 @@
-"""Three real processes on real files: founded, looked at, moved, killed, and whole again."""
+"""Initialize, inspect, fail over, kill and restart a group of three real processes."""
 
 from __future__ import annotations
 

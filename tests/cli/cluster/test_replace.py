@@ -1,4 +1,4 @@
-"""`fusee cluster replace` says done only of what is done, and takes only the place it was to."""
+"""`fusee cluster replace` reports success only when done, and replaces only the named member."""
 
 from __future__ import annotations
 

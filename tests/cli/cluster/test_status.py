@@ -1,4 +1,4 @@
-"""`fusee cluster status` and what looks at a group beside it, against listeners on loopback."""
+"""`fusee cluster status` and the other read-only commands, against loopback listeners."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`fusee runs delete`: what has ended goes for good, what is open stays."""
+"""`fusee runs delete` removes finished runs permanently and keeps open ones."""
 
 from __future__ import annotations
 

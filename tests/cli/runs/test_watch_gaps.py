@@ -1,4 +1,4 @@
-"""`fusee runs watch` at a gap in a chain, with answers of an engine that are played back."""
+"""`fusee runs watch` handles a gap in a chain of runs, using scripted engine replies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Engines on empty directories wait until they are made a group, and are one from then on."""
+"""Engines on empty directories wait for `cluster init`, and then form a group."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls on any replica are answered by the primary, and survive it."""
+"""The primary answers calls made on any replica, and the calls survive a failover."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is found damaged when the log of a replica is opened is logged, and told to operators."""
+"""Damage found when a replica's log is opened is logged and shown to operators."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An engine that is alone in its group gets two replicas, and goes on all the time."""
+"""A group of one grows to three replicas without interruption."""
 
 from __future__ import annotations
 

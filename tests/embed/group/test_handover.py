@@ -1,4 +1,4 @@
-"""A planned handover: functions end first, calls wait, and nothing runs twice but what is told."""
+"""In a planned handover steps finish first, calls wait, and any repeated step is reported."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A call whose answer is lost is asked again, and is carried out once."""
+"""A call whose answer is lost is retried, and takes effect once."""
 
 from __future__ import annotations
 

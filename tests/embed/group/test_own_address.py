@@ -1,4 +1,4 @@
-"""A replica listens where its own row says, also while the table has another one of its name."""
+"""A replica listens on its own address even while the table has another member of its name."""
 
 from __future__ import annotations
 

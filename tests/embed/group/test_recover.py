@@ -1,4 +1,4 @@
-"""A group that has lost its quorum for ever goes on with the newest log that is left."""
+"""A group that lost its quorum permanently continues from the newest remaining log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs that have left the table of a replica are kept by nothing else, while a view lasts."""
+"""Runs that left a replica's run table are freed during the same view."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Three engines that are one: what one has acknowledged, the next one goes on with."""
+"""In a group of three, the next primary continues everything that was acknowledged."""
 
 from __future__ import annotations
 

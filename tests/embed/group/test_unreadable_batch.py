@@ -1,4 +1,4 @@
-"""Where every copy of a batch has rotted the group waits, and goes on by an operator's word."""
+"""A group waits when every copy of a batch is corrupt, until an operator decides."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a primary cannot read it refuses by name; calls beside it go on, and errors are the same."""
+"""A primary rejects a call that it cannot decode, without affecting other calls."""
 
 from __future__ import annotations
 

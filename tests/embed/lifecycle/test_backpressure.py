@@ -1,4 +1,4 @@
-"""Large results on their way: what waits for its turn or for the disk is bounded, and goes on."""
+"""Large results that wait for a turn or for the disk use bounded memory, and finish."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where the wall clock is behind the log, time goes on, slower, and the operator hears of it."""
+"""When the wall clock is behind the log, time advances more slowly and a warning is logged."""
 
 from __future__ import annotations
 

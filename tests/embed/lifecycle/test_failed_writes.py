@@ -1,4 +1,4 @@
-"""A write or flush that fails stops the engine: nothing leaves any more, everybody hears why."""
+"""A failed write or flush stops the engine: no output leaves, and callers get the reason."""
 
 from __future__ import annotations
 

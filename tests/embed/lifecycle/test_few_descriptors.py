@@ -1,4 +1,4 @@
-"""A process without a descriptor left, while an engine is open: nothing stops or is lost."""
+"""An open engine survives a process that runs out of file descriptors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The system gives no more threads for a while, as a container does at its limit."""
+"""An engine survives a period in which no thread can start, as at a container's limit."""
 
 from __future__ import annotations
 

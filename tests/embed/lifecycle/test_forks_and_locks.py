@@ -1,4 +1,4 @@
-"""One process a directory: what a second one, and a forked child, are told."""
+"""A directory has one owner; a second process and a forked child get clear errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One flush in flight, and the next takes everything: counted in flushes, not in seconds."""
+"""One flush is in flight at a time, and the next flush carries all pending groups."""
 
 from __future__ import annotations
 

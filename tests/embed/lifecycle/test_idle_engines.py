@@ -1,4 +1,4 @@
-"""Runs that wait leave the memory of an engine to which nothing else happens."""
+"""An idle engine parks its waiting runs."""
 
 from __future__ import annotations
 

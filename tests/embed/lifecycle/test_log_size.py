@@ -1,4 +1,4 @@
-"""The log of an engine that runs alone does not grow with what it has done."""
+"""The log of a standalone engine stays bounded however much work it does."""
 
 from __future__ import annotations
 

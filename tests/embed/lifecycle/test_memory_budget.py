@@ -1,4 +1,4 @@
-"""Runs in memory have a budget: above it those leave that have waited longest."""
+"""Above the memory budget, the runs that have waited longest are evicted."""
 
 from __future__ import annotations
 

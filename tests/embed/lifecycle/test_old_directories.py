@@ -1,4 +1,4 @@
-"""A directory of a build that knew neither groups nor a run store opens, alone or as a group.
+"""A directory from before groups and the run store opens standalone or as a group.
 
 `before_groups.tar.xz` is superblock and log as 69aec3b left them, with two runs of `order`.
 """

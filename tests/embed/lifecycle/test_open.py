@@ -1,4 +1,4 @@
-"""The disk is measured beside the application's loop, and the directory is ours meanwhile."""
+"""Opening measures the disk off the application's loop, and holds the directory's lock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An application may leave its working directory, and a deploy may take it away."""
+"""An engine keeps working when the working directory changes or is deleted."""
 
 from __future__ import annotations
 

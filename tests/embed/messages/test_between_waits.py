@@ -1,4 +1,4 @@
-"""Who waits several times for one answer may miss nothing in between."""
+"""A workflow that waits repeatedly for a signal misses none between the waits."""
 
 from __future__ import annotations
 

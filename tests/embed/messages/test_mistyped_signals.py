@@ -1,4 +1,4 @@
-"""A signal of another type than the code waits for is told in the log, and is in nobody's way."""
+"""A signal of the wrong type is logged, and does not block other signals."""
 
 from __future__ import annotations
 

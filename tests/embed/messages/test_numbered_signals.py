@@ -1,4 +1,4 @@
-"""Two senders that repeat what was not acknowledged, through one crash after another."""
+"""Two senders retry their unacknowledged signals through repeated crashes."""
 
 from __future__ import annotations
 

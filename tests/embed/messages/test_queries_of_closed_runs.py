@@ -1,4 +1,4 @@
-"""A closed run is replayed to be asked something, within a turn like any other."""
+"""A query of a closed run replays the run in an ordinary turn."""
 
 from __future__ import annotations
 

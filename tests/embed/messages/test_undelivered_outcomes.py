@@ -1,4 +1,4 @@
-"""What has fired, and was recorded before its run could see it, fires only once."""
+"""An outcome that was recorded but not yet delivered takes effect only once."""
 
 from __future__ import annotations
 

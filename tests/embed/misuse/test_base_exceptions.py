@@ -1,4 +1,4 @@
-"""What is no `Exception` and comes out of a user's code stops nobody else (UC-1)."""
+"""A `BaseException` from user code does not stop other runs (UC-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Workflow code that keeps the application's loop: told while it does, held when it goes on so."""
+"""Workflow code that blocks the loop is reported, and its run is held if it continues."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What people write before they know Fusee is refused in words that say what to write."""
+"""Common beginner mistakes get errors that say what to write instead."""
 
 from __future__ import annotations
 

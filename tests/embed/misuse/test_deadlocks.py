@@ -1,4 +1,4 @@
-"""A run that nothing can wake any more says so; every other run does not."""
+"""Only a run that nothing can wake is reported as stuck."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What only this process wakes is found at once, and not when the run is replayed by the next."""
+"""A wake-up from outside the run is detected at once, not only on replay."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Logging goes wrong, and no run notices."""
+"""A log handler that raises does not affect any run."""
 
 from __future__ import annotations
 

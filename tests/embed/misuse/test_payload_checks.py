@@ -1,4 +1,4 @@
-"""Payloads at each place a value enters or leaves: refused by name before anything, or exact."""
+"""At each place where a value enters or leaves, it is either exact or rejected by name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who forgets an `await` hears of it: nothing else would say that the code did not wait."""
+"""A forgotten `await` produces a warning."""
 
 from __future__ import annotations
 

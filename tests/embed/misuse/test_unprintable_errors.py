@@ -1,7 +1,7 @@
-"""Errors and values that cannot say what they are: the engine and its other runs outlive them.
+"""The engine and other runs survive errors and values whose `str` or `repr` raises.
 
-They are common. An error that a step raised is rebuilt without its constructor, and what could not
-be stored of it is text; so a `__repr__` that looks at `self.response.status` raises in its turn.
+Such errors are common: a step's error is rebuilt without its constructor, so a `__repr__` that
+reads an attribute which could not be stored may raise.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Plain asyncio in workflows: live and after a crash at every point, the same."""
+"""Plain asyncio in workflows behaves the same live and after a crash at every point."""
 
 from __future__ import annotations
 

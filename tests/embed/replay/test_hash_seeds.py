@@ -1,4 +1,4 @@
-"""What one process recorded, processes with other hash seeds replay to the same end."""
+"""Processes with other hash seeds replay a journal to the same result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The checker of the replay tests sees what it is there to see."""
+"""The checker of the replay tests detects planted faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs that a crash met where nothing of them was under way: they go on by themselves."""
+"""Runs that had no operation in flight at a crash continue after recovery."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`ctx.rng` is part of its run: the same numbers on every replay, and for nobody else."""
+"""`ctx.rng` gives the same numbers on every replay, and only its run can use it."""
 
 from __future__ import annotations
 

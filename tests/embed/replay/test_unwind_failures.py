@@ -1,4 +1,4 @@
-"""Code that does not unwind is given up, whatever it calls on its way to an await."""
+"""Code that does not unwind on eviction is abandoned, whatever it calls."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A sleep of no time: other tasks of the run go on, and the journal knows nothing of it."""
+"""A sleep of zero yields to the run's other tasks, and is not journaled."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that continues as a new one: one chain to everybody outside, a short journal inside."""
+"""Continue-as-new keeps journals short, and callers see one chain of runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is under way, or lies about, when a run continues as a new one."""
+"""What happens to pending operations when a run continues as a new one."""
 
 from __future__ import annotations
 

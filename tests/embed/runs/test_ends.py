@@ -1,4 +1,4 @@
-"""How runs end: what is pending then, what is held instead, what the log says."""
+"""How runs end: pending operations, held runs and log messages."""
 
 from __future__ import annotations
 

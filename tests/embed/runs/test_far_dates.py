@@ -1,4 +1,4 @@
-"""Who waits until the end of time can be looked at like anybody else."""
+"""A run that waits until a very distant date can be described and listed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists of runs: what was acknowledged before the question is in the answer, and nothing else."""
+"""A list contains exactly the runs that were acknowledged before the query."""
 
 from __future__ import annotations
 

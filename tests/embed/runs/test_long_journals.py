@@ -1,4 +1,4 @@
-"""A run is told when its journal is long enough, and held where it takes no more."""
+"""A run is advised to continue as new when its journal is long, and is held at the limit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A start that its client repeats is the run it began, whatever happened to the ID meanwhile."""
+"""A retried start returns the run that it began, whatever happened to the ID since."""
 
 from __future__ import annotations
 

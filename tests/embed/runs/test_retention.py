@@ -1,4 +1,4 @@
-"""What a closed run left is deleted when its time is over, and its keys never come again."""
+"""A closed run is deleted after its retention period, and its step keys are never reused."""
 
 from __future__ import annotations
 

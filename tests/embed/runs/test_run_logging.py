@@ -1,4 +1,4 @@
-"""What happens to a run while nobody looks is in the application's log."""
+"""Events of unobserved runs appear in the application's log."""
 
 from __future__ import annotations
 

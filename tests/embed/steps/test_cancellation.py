@@ -1,4 +1,4 @@
-"""Operations the code cancels: who hears of it, what still happens, what is left behind."""
+"""Cancelled operations: notifications, remaining effects and cleanup."""
 
 from __future__ import annotations
 

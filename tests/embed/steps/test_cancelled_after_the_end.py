@@ -1,4 +1,4 @@
-"""What became of a cancelled operation: one outcome at most, whatever happens between."""
+"""A cancelled operation has at most one outcome, in every order of events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A step that runs again after a crash gets what was recorded, whatever its code gives it now."""
+"""A step that runs again after a crash receives its recorded input."""
 
 from __future__ import annotations
 

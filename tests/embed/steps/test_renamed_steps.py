@@ -1,4 +1,4 @@
-"""A step whose function was renamed while its run was parked: what is told, and what mends it."""
+"""Renaming a step while its run is parked gives a clear report, and can be corrected."""
 
 from __future__ import annotations
 

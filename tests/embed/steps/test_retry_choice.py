@@ -1,4 +1,4 @@
-"""What is tried again and what is raised at once, and which retries make no sense."""
+"""Which errors are retried, which are raised at once, and which policies are rejected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The engine's own bounds of running functions: whatever ends a step, its slot is free again."""
+"""A step frees its concurrency slot however it ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Steps: what a function knows of itself, and what it may not do."""
+"""What `current_step()` gives a step function, and what the function may not do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Steps: what their functions are given, and what the code gets."""
+"""The arguments that a step function receives, and the result that the workflow receives."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Steps: what may be one, and when its function runs."""
+"""Which callables can be steps, and when they run."""
 
 from __future__ import annotations
 

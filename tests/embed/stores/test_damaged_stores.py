@@ -1,4 +1,4 @@
-"""A damaged run store costs whoever asks for a damaged run an error, and never the engine."""
+"""A corrupt run store fails requests for the affected runs, and never stops the engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RS-31: a child that was forked beside an open run store leaves its files alone."""
+"""A forked child does not touch the files of its parent's run store (RS-31)."""
 
 from __future__ import annotations
 

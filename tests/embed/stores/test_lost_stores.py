@@ -1,4 +1,4 @@
-"""A replica without its run store gets another one's, on real files, threads and sockets."""
+"""A replica that lost its run store fetches a peer's, on real files, threads and sockets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What befalls the run store of one replica does not stop the group."""
+"""A failure of one replica's run store does not stop the group."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run store that cannot be read for a moment: that is said, and nobody doubts it for that."""
+"""A temporary read failure of the run store is reported, and not treated as corruption."""
 
 from __future__ import annotations
 

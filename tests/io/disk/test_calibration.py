@@ -1,4 +1,4 @@
-"""The disk is measured once; a remembered result is trusted only if ours and of this disk."""
+"""The disk is measured once, and a saved result is used only if it is valid for this disk."""
 
 from __future__ import annotations
 

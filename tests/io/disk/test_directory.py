@@ -1,4 +1,4 @@
-"""One process a directory; whoever comes second is told who came first and what to do."""
+"""A directory has one owner; a second process learns who it is and what to do."""
 
 from __future__ import annotations
 

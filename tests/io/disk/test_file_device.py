@@ -1,4 +1,4 @@
-"""The file device does what the log believes about a disk, on every file system at hand."""
+"""The file device meets the log's assumptions on every available file system."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A file that cannot be opened now, or not by this user, is no damage, and nobody is told so."""
+"""A file that cannot be opened now or by this user is not reported as corrupt."""
 
 from __future__ import annotations
 

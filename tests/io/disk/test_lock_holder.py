@@ -1,4 +1,4 @@
-"""Who has a directory open, asked without touching its lock."""
+"""Find the owner of a directory without touching its lock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What lies under a directory is read from the system, and unknown stays unknown."""
+"""The file system and disk of a directory are read from the system, never guessed."""
 
 from __future__ import annotations
 

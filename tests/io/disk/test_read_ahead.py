@@ -1,4 +1,4 @@
-"""Reading ahead shows a scan what the device shows, and only does it sooner."""
+"""Reading ahead returns the same data and errors as the device."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rule that picks the loop or the thread, on a clock of our own."""
+"""The choice between inline and threaded writes, on a manual clock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Work beside the loop has ended when nobody waits for it any more."""
+"""Background work has ended when its caller stops waiting for it."""
 
 from __future__ import annotations
 

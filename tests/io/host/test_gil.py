@@ -1,4 +1,4 @@
-"""Who works beside a loop gives way to it, but not to one that would take all."""
+"""A background thread yields the GIL to the event loop, but cannot be starved by it."""
 
 from __future__ import annotations
 

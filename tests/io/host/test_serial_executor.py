@@ -1,4 +1,4 @@
-"""What is done beside a node's loop waits for a thread: the loop has heartbeats to send."""
+"""A node's background jobs wait for a thread instead of blocking its heartbeats."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A ring is heard at least once, and many rings cost one wake-up."""
+"""Every wake-up request is delivered, and many requests cost one wake-up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a replica keeps for an operator's connection has a bound."""
+"""The memory that a replica keeps for an operator's connection is bounded."""
 
 from __future__ import annotations
 

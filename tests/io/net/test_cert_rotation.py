@@ -1,4 +1,4 @@
-"""Whom an authority has let in is not heard any more once that authority is rotated out."""
+"""Connections under a certificate authority end when that authority is rotated out."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The port of a replica is its own: neither children nor callers keep it from others."""
+"""Neither child processes nor idle callers can occupy a replica's port."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replicas over real sockets: what is said arrives in order, and strangers disturb nobody."""
+"""Messages between replicas arrive in order, and unknown callers do not disturb them."""
 
 from __future__ import annotations
 

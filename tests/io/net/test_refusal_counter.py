@@ -1,4 +1,4 @@
-"""Whoever is not let in is counted, and logged once."""
+"""Refused connections are all counted, and each kind is logged once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What applications say to each other over real sockets: in order, bounded, beside the protocol."""
+"""Forwarded calls over real sockets are ordered, bounded and separate from replication."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Certificates: what does not serve is refused before it is used, and renewal stops nothing."""
+"""Unusable certificates are rejected before use, and renewal interrupts nothing."""
 
 from __future__ import annotations
 

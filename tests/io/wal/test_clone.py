@@ -1,4 +1,4 @@
-"""A log written anew holds the same groups, under ids that no other directory has."""
+"""A cloned log holds the same record groups under new, unique IDs."""
 
 from __future__ import annotations
 

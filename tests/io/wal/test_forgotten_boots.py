@@ -1,4 +1,4 @@
-"""A superblock that has gone back, and what tells so when no frame does."""
+"""Detect a superblock that was rolled back when no frame shows it."""
 
 from __future__ import annotations
 

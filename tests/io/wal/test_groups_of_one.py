@@ -1,4 +1,4 @@
-"""A group of one has nobody to ask: its log is read as that of an engine that is alone (S-10)."""
+"""A group of one has no peers, so its log is recovered like a standalone log (S-10)."""
 
 from __future__ import annotations
 

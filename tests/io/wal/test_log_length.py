@@ -1,4 +1,4 @@
-"""How long the log of a replica is: longer for who is late, and then short again."""
+"""A replica keeps a longer log while a peer lags, and trims it afterwards."""
 
 from __future__ import annotations
 

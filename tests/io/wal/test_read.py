@@ -1,4 +1,4 @@
-"""Reading back an open log: everything durable, along the chain, and loss only where it is sure."""
+"""Reading an open log returns everything durable, and reports only proven losses."""
 
 from __future__ import annotations
 

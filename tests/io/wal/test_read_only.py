@@ -1,4 +1,4 @@
-"""Of the logs that are left of a group the newest is found, and mended from the others."""
+"""Recovery finds the newest remaining log of a group, and repairs it from the others."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The log of a member: duties in order, brackets at once or not at all, damage kept and mended."""
+"""A replica's log runs duties in order, installs atomically, and repairs damage."""
 
 from __future__ import annotations
 

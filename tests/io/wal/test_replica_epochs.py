@@ -1,4 +1,4 @@
-"""Which members a directory goes by, and whether it is one of them, outlives its process."""
+"""A directory's member table and its own membership survive a restart."""
 
 from __future__ import annotations
 

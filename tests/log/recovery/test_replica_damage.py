@@ -1,4 +1,4 @@
-"""One damaged unit, anywhere in the log of a member: what it costs, and what it never does."""
+"""The effects of one damaged unit anywhere in a replica's log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Damage in several frames of a member's log, whatever its history: never another log."""
+"""Damage in several frames of a replica's log never yields a different log."""
 
 from __future__ import annotations
 

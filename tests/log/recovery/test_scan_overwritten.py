@@ -1,4 +1,4 @@
-"""S-18: a frame that was given up and written over comes back whole, and that is noticed."""
+"""The scan detects an abandoned frame that reappears after it was overwritten (S-18)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Founding a group: nobody is formatted too early, and what was cut off can be finished."""
+"""`cluster init` formats no replica too early, and can finish after an interruption."""
 
 from __future__ import annotations
 

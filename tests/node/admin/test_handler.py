@@ -1,4 +1,4 @@
-"""Operators at the members of a real group: what they are told, and what they can have done."""
+"""Operators' status requests and actions on the members of a real group."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ CHANGES = {
 
 @dataclass
 class Cut:
-    """Power goes in the request `at` that changes something, and takes a process with it."""
+    """A power cut during the modifying request number `at`, which also kills a process."""
 
     at: int
     pid: int
@@ -47,7 +47,7 @@ class Cut:
 
 @dataclass
 class Faults:
-    """What is wrong with the disk."""
+    """The faults of the disk."""
 
     cut: Cut | None = None
     eio_at: int = 0

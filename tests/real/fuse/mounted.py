@@ -1,4 +1,4 @@
-"""Mounting the file systems from tests, with the way back in a janitor's hands."""
+"""Mount the test file systems, and register their cleanup with the janitor."""
 
 from __future__ import annotations
 

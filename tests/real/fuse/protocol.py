@@ -107,7 +107,7 @@ class Attributes:
 
 
 class Session:
-    """One mount: requests come, answers go."""
+    """Reads the requests of one mount and writes the answers."""
 
     def __init__(self, target: str, name: str) -> None:
         self.fd = os.open("/dev/fuse", os.O_RDWR | os.O_CLOEXEC)

@@ -1,4 +1,4 @@
-"""The process of a file system: answers the kernel, and takes orders on its standard input.
+"""The process of a test file system. It serves the kernel and reads commands from stdin.
 
     python -m tests.real.fuse.server lossy TARGET [direct]
     python -m tests.real.fuse.server recorder TARGET SIZE RECORD CONTROL_SOCKET
@@ -35,7 +35,7 @@ class FileSystem(Protocol):
 
 
 class LossyOrders:
-    """What a lossy file system can be told."""
+    """The commands of a lossy file system."""
 
     def __init__(self, file_system: LossyFileSystem) -> None:
         self._fs = file_system
@@ -78,7 +78,7 @@ class LossyOrders:
 
 
 class RecorderOrders:
-    """What a recorder can be told."""
+    """The commands of a recorder."""
 
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder
@@ -95,7 +95,7 @@ class RecorderOrders:
 
 
 class Orders:
-    """Lines on a descriptor, each obeyed and answered."""
+    """Reads commands from a descriptor, executes them and answers."""
 
     def __init__(self, source: int, sink: int, obey: Callable[[Order], dict[str, Any]]) -> None:
         self.source = source
