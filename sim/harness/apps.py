@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
     from fusee.testing.checkers.ledger import Ledger
-    from sim.harness.engine import Play
+    from sim.harness.engine import EngineHarness
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class Service:
 class Client:
     """Repeats every call with its identity, as one does that lost its connection."""
 
-    def __init__(self, play: Play, engine: Engine, ledger: Ledger) -> None:
+    def __init__(self, play: EngineHarness, engine: Engine, ledger: Ledger) -> None:
         self.engine = engine
         self.ledger = ledger
         self._play = play

@@ -9,13 +9,13 @@ Members keep nothing in memory that is decided: who is late asks the disks.
 from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.scenarios import ScenarioFailed
 
 MARKS_MAX = 8
 
 
-class CheckpointPlay(GroupPlay):
+class CheckpointHarness(ProtocolHarness):
     """Three members whose stores go on as fast as the script lets them."""
 
     def __init__(self) -> None:

@@ -35,7 +35,7 @@ MOMENT_S: Final = 0.000_02
 MOMENTS_MAX: Final = 100_000
 
 
-class ClusterPlay:
+class ClusterHarness:
     """Three replicas in virtual time."""
 
     settings: tuple[Settings, ...] = (Settings(restart_us_max=50_000),) * 3

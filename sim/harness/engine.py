@@ -59,7 +59,7 @@ class App(Protocol):
         ...
 
 
-class Play(Watcher):
+class EngineHarness(Watcher):
     """The lives of one application."""
 
     def __init__(self) -> None:

@@ -38,7 +38,7 @@ from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.scheduler import START_US
 from fusee.vr.tickets import Tickets
-from sim.harness.engine_rpc import Line
+from sim.harness.engine_rpc import InMemoryRpc
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -78,7 +78,7 @@ class Seat:
         self.on_append: Callable[[], None] = lambda: None
         self.tickets = Tickets()
         self.undecided: deque[tuple[Ticket, AtomicGroup]] = deque()
-        self.line = Line(group, slot)
+        self.line = InMemoryRpc(group, slot)
         self.has_quorum = True
         """Whether a quorum answers this member."""
         self.asked: list[Callable[[bool], object]] = []

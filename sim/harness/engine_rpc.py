@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from sim.harness.engine_group import Group
 
 
-class Line:
+class InMemoryRpc:
     """Implements `CallTransport` for one member: what it says is heard in a later callback."""
 
     def __init__(self, group: Group, slot: int) -> None:

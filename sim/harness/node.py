@@ -1,6 +1,6 @@
 """A play over a group whose members are driven by the product's node, with an engine above each.
 
-Steps are those of `GroupPlay`. `lead_as_engine` waits until an engine takes calls, not only a
+Steps are those of `ProtocolHarness`. `lead_as_engine` waits until an engine takes calls, not only a
 replica leads.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.harness.protocol import STEPS_MAX, GroupPlay
+from sim.harness.protocol import STEPS_MAX, ProtocolHarness
 from sim.protocol.node_member import NodeMember
 from sim.scenarios import ScenarioFailed
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sim.protocol.member import Member
 
 
-class NodePlay(GroupPlay):
+class NodeHarness(ProtocolHarness):
     """Three nodes in virtual time that only passes when the script says so."""
 
     member_class: type[Member] = NodeMember

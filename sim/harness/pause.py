@@ -1,4 +1,4 @@
-"""A play in which primaries pause: `GroupPlay` with connections, and a back-off that decays fast.
+"""`ProtocolHarness` with primaries that pause, connections, and a back-off that decays fast.
 
 play.back_off()                  a primary pauses, is deposed and returns; gives its successor
 play.pause(slot, 300)            a member stands still for 300 ms, then goes on
@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from sim.harness.protocol import MS, GroupPlay
+from sim.harness.protocol import MS, ProtocolHarness
 from sim.protocol.disk import TIMING
 
 PAUSE_MS: Final = 300
@@ -20,7 +20,7 @@ LIMIT_MS: Final = 1_000
 DECAY_MS: Final = 2_000
 
 
-class PausePlay(GroupPlay):
+class PauseHarness(ProtocolHarness):
     """Three members that know that they are connected."""
 
     def __init__(self) -> None:

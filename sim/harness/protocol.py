@@ -43,7 +43,7 @@ STEPS_MAX: Final = 300
 _ROUNDS_MAX: Final = 20_000
 
 
-class GroupPlay:
+class ProtocolHarness:
     """Three members in virtual time that only passes when the script says so."""
 
     members_count = 3
@@ -311,7 +311,7 @@ class GroupPlay:
         )
 
 
-class LoggedPlay(GroupPlay):
+class RealLogHarness(ProtocolHarness):
     """The same with the real log of every member."""
 
     def make_disk(self, slot: int) -> LoggedDisk:

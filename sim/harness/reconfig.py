@@ -1,4 +1,4 @@
-"""A play in which members are replaced and added: `GroupPlay`, and an operator's hands.
+"""A play in which members are replaced and added: `ProtocolHarness`, and an operator's hands.
 
     new = play.blank(2)              an empty directory waits for slot 2
     play.ask(leader, new)            the primary is asked for it as a member
@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from sim.harness.protocol import STEP_NS, STEPS_MAX, GroupPlay
+from sim.harness.protocol import STEP_NS, STEPS_MAX, ProtocolHarness
 from sim.protocol.disk import MemberDisk
 from sim.protocol.member import Member
 from sim.protocol.peer_numbers import row_of
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.vr.reconfig.members import MemberTable
 
 
-class EpochPlay(GroupPlay):
+class ReconfigHarness(ProtocolHarness):
     """At the end only the members of the newest table have to come together."""
 
     @property
@@ -95,7 +95,7 @@ class EpochPlay(GroupPlay):
         return [one for one in self.members if one.disk.incarnation in there]
 
 
-class LonePlay(EpochPlay):
+class SingleReplicaHarness(ReconfigHarness):
     """Begins with a group of one."""
 
     members_count = 1

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.segment import DATA_START, segment_number
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 from sim.log_damage import damage_blocks
 from sim.protocol.repairable_disk import RepairableDisk
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from fusee.testing.world.disk import Disk
 
 
-class RepairPlay(CheckpointPlay):
+class RepairHarness(CheckpointHarness):
     """Three members with real logs, who keep nothing in memory that is decided."""
 
     def make_disk(self, slot: int) -> RepairableDisk:

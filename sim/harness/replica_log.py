@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from fusee.vr.ready import Duty
 
 
-class MemberPlay:
+class ReplicaLogHarness:
     """Slot 1 of a group of three. What is written is not decided until `decided_op` says so."""
 
     def __init__(self) -> None:

@@ -33,7 +33,7 @@ FINISH_S = 10.0
 """An application takes milliseconds; this tells one that hangs from a busy machine."""
 
 
-class RolePlay:
+class RoleHarness:
     """Plays an application in groups of two engines, a new one for each deposition."""
 
     def __init__(self) -> None:
@@ -118,7 +118,7 @@ class RolePlay:
                 raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
             return is_due.is_set()
 
-    def scene(self, scene: Callable[[RolePlay, Seat, Seat], Awaitable[None]]) -> None:
+    def scene(self, scene: Callable[[RoleHarness, Seat, Seat], Awaitable[None]]) -> None:
         """Play something else in a group of two engines, of which none leads yet."""
 
         async def play() -> None:

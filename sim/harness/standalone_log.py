@@ -46,7 +46,7 @@ GROUP, INCARNATION = bytes(range(16)), bytes(range(16, 32))
 SIZES = SegmentSizes(first_bytes=32 * KIB, next_bytes=64 * KIB)
 
 
-class LogPlay:
+class StandaloneLogHarness:
     """One directory through any number of boots."""
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ STATEMENTS = 12
 """More than a transaction has."""
 
 
-class StorePlay(StoreWorld):
+class StoreHarness(StoreWorld):
     """`check`, which every play ends with, compares all answers with what is true."""
 
     def catch_up(self) -> None:

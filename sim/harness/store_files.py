@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 ENDS = (NOTHING, EVERYTHING, Loss(0.3, 0.05, 0.5))
 
 
-class FilePlay(FileWorld):
+class StoreFileHarness(FileWorld):
     """`check`, which every play ends with, compares all answers with what is true."""
 
     def __init__(self) -> None:

@@ -12,7 +12,7 @@ from fusee.base.limits import KIB, UNIT_SIZE
 from fusee.log.batch import BatchKind
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.testing.world.world import Settings
-from sim.harness.cluster import STEP_S, STEPS_MAX, ClusterPlay
+from sim.harness.cluster import STEP_S, STEPS_MAX, ClusterHarness
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 SMALL = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=32 * KIB)
 
 
-class HurtPlay(ClusterPlay):
+class UnreadableBatchHarness(ClusterHarness):
     """Three replicas whose logs are soon let go of."""
 
     settings = (Settings(restart_us_max=50_000, sizes=SMALL),) * 3

@@ -1,4 +1,4 @@
-"""A play in which a group at format level 1 is upgraded: `EpochPlay` with connections.
+"""A play in which a group at format level 1 is upgraded: `ReconfigHarness` with connections.
 
 play.install(slot, 1)            a member restarts on a release that reads level 1
 play.finalize(leader)            the primary is asked for the newest level
@@ -8,10 +8,10 @@ play.levels(0, 1, 2)             the levels that members are at
 from __future__ import annotations
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-class UpgradePlay(EpochPlay):
+class UpgradeHarness(ReconfigHarness):
     """All members begin on the newest release, connected."""
 
     def __init__(self) -> None:

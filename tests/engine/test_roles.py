@@ -33,7 +33,7 @@ from fusee.store.validation import open_database
 from fusee.testing.checkers.rebuilt_state import compare
 from fusee.testing.replay.worker import NothingRuns
 from sim.harness.engine_group import Group, Seat
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders
 from sim.scenarios.engine.runs_continue_without_a_gap import Relay
 from sim.store.run_log import GROUP_ID, RunLog
@@ -53,7 +53,7 @@ continuations = st.tuples(st.sampled_from(IDS))
     [(0, 1, True), (1, 2, True), (3, 3, False), (5, 4, True), (1000, 5, False)],
 )
 def test_a_deposition_at_any_append_leaves_the_committed_log(surviving, seed, comes_back):
-    play = RolePlay()
+    play = RoleHarness()
     play.app(Orders())
 
     appends = play.everywhere(surviving=surviving, seed=seed, comes_back=comes_back)
@@ -64,7 +64,7 @@ def test_a_deposition_at_any_append_leaves_the_committed_log(surviving, seed, co
 
 @pytest.mark.parametrize(("surviving", "seed"), [(0, 1), (1, 2)])
 def test_a_deposition_at_any_append_loses_no_run_that_continues_another(surviving, seed):
-    play = RolePlay()
+    play = RoleHarness()
     play.app(Relay("short"))
 
     assert play.everywhere(surviving=surviving, seed=seed, comes_back=True) > 12
@@ -73,14 +73,14 @@ def test_a_deposition_at_any_append_loses_no_run_that_continues_another(survivin
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6, 60))
 def test_depositions_with_any_rest_leave_the_committed_log(seed):
-    play = RolePlay()
+    play = RoleHarness()
     play.app(Orders())
     play.everywhere(surviving=seed % 7, seed=seed, comes_back=seed % 2 == 0)
 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_a_lead_that_goes_to_and_fro_loses_nothing(seed):
-    play = RolePlay()
+    play = RoleHarness()
     play.app(Orders())
     play.turmoil(seed)
 

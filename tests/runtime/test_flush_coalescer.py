@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.runtime.flush_coalescer import GATHER_NS, FlushCoalescer
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 from tests.node.groups import Times
 
 iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0, 2 * GATHER_NS))
@@ -34,7 +34,7 @@ def test_a_queue_that_never_gets_shorter_is_flushed_though_no_time_passes():
 
 
 def test_the_turns_of_many_runs_share_fewer_units_than_they_take_iterations():
-    play = ClusterPlay()
+    play = ClusterHarness()
     runs, steps = 60, 4
 
     async def story() -> None:

@@ -13,7 +13,7 @@ from fusee.store.checkpoint.export import checkpoint_at
 from fusee.testing.world.fault_plan import Peace
 from fusee.testing.world.world import Settings
 from sim.cluster.stores import STORE_POINTS
-from sim.harness.unreadable_batch import HurtPlay, log_of
+from sim.harness.unreadable_batch import UnreadableBatchHarness, log_of
 from sim.scenarios import ScenarioFailed
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ class EverLater(Peace):
         return True
 
 
-async def fall_behind_all_logs(play: HurtPlay, machine) -> None:
+async def fall_behind_all_logs(play: UnreadableBatchHarness, machine) -> None:
     others = [other.process for other in play.group.machines if other is not machine]
     head_op = log_of(machine.process).head.op
     machine.leave()
@@ -46,11 +46,11 @@ async def fall_behind_all_logs(play: HurtPlay, machine) -> None:
     machine.begin()
 
 
-class ForgetfulPlay(HurtPlay):
+class ForgetfulPlay(UnreadableBatchHarness):
     settings = (Settings(restart_us_max=50_000, sizes=TINY),) * 3
 
 
-@pytest.mark.parametrize("need_a_store", [HurtPlay.fail_store, fall_behind_all_logs])
+@pytest.mark.parametrize("need_a_store", [UnreadableBatchHarness.fail_store, fall_behind_all_logs])
 def test_a_store_arrives_whichever_write_on_its_way_is_the_last_of_a_process(need_a_store):
     play, plan = ForgetfulPlay(), EverLater()
 
@@ -90,7 +90,7 @@ def add_a_row(process) -> None:
     ],
 )
 def test_a_mistake_in_one_store_is_blamed_though_its_group_would_get_over_it(mistake, blame):
-    play = HurtPlay()
+    play = UnreadableBatchHarness()
 
     async def story() -> None:
         await play.work(await play.lead())

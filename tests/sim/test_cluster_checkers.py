@@ -15,7 +15,7 @@ from fusee.testing.world.device import SimDevice
 from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
 from sim.cluster.snapshots import Snapshot
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 from sim.protocol.convergence import Calm
 from sim.protocol.disk import GROUP
 
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture
-def play() -> Iterator[ClusterPlay]:
+def play() -> Iterator[ClusterHarness]:
     """A group in which one run has ended, and nothing is wrong."""
-    play = ClusterPlay()
+    play = ClusterHarness()
 
     async def story() -> None:
         primary = await play.lead()
@@ -42,7 +42,7 @@ def play() -> Iterator[ClusterPlay]:
     play.group.end()
 
 
-def blamed(play: ClusterPlay) -> str:
+def blamed(play: ClusterHarness) -> str:
     return "\n".join(play.group.ledger.violations)
 
 

@@ -11,9 +11,9 @@ from fusee.log import superblock
 from fusee.log.batch import build_batch
 from fusee.log.segment import segment_name
 from fusee.vr.messages import PrepareOk
-from sim.harness.checkpoint import CheckpointPlay
-from sim.harness.protocol import GroupPlay, LoggedPlay
-from sim.harness.reconfig import EpochPlay
+from sim.harness.checkpoint import CheckpointHarness
+from sim.harness.protocol import ProtocolHarness, RealLogHarness
+from sim.harness.reconfig import ReconfigHarness
 from sim.protocol.bounds import check_queues, left_over
 from sim.protocol.convergence import VIEWS_MAX, Gathering
 from sim.protocol.disk import GROUP, Frame
@@ -21,7 +21,7 @@ from sim.protocol.disk_images import check_superblock
 from sim.protocol.violation import Broken
 
 
-def led(play: GroupPlay, batches: int = 2) -> tuple[int, int, int]:
+def led(play: ProtocolHarness, batches: int = 2) -> tuple[int, int, int]:
     """Return the primary and the backups of a group that has decided something."""
     leader = play.lead()
     play.decide(leader, batches)
@@ -35,7 +35,7 @@ def other_than(frame: Frame) -> Frame:
 
 
 def test_a_batch_that_one_disk_holds_is_not_decided():
-    play = GroupPlay()
+    play = ProtocolHarness()
     leader, backup, _ = led(play)
     play.isolate(leader)
     play.decide(leader)
@@ -46,7 +46,7 @@ def test_a_batch_that_one_disk_holds_is_not_decided():
 
 
 def test_no_view_begins_without_what_was_decided_though_nothing_is_ordered_in_its_place():
-    play = GroupPlay()
+    play = ProtocolHarness()
     witness = play.lose_witness()
     del play.members[witness].disk.frames[1:]
     for member in play.members:
@@ -61,7 +61,7 @@ def test_no_view_begins_without_what_was_decided_though_nothing_is_ordered_in_it
 
 
 def test_a_log_that_is_installed_agrees_with_the_others_of_its_view():
-    play = GroupPlay()
+    play = ProtocolHarness()
     leader, first, late = led(play)
     play.isolate(late)
     play.members[leader].hand_over(first)
@@ -76,7 +76,7 @@ def test_a_log_that_is_installed_agrees_with_the_others_of_its_view():
 
 
 def test_a_log_that_is_taken_up_is_the_one_on_the_disk():
-    play = GroupPlay()
+    play = ProtocolHarness()
     leader, first, _ = led(play)
     frames = play.members[first].disk.frames
     frames.append(frames[-1])
@@ -87,7 +87,7 @@ def test_a_log_that_is_taken_up_is_the_one_on_the_disk():
 
 
 def test_a_member_does_not_come_back_in_an_earlier_epoch():
-    play = EpochPlay()
+    play = ReconfigHarness()
     leader, stays, goes = led(play)
     table = play.table
     play.ask(leader, play.blank(goes))
@@ -100,7 +100,7 @@ def test_a_member_does_not_come_back_in_an_earlier_epoch():
 
 
 def test_an_epoch_has_one_table():
-    play = GroupPlay()
+    play = ProtocolHarness()
     _, backup, _ = led(play)
     play.crash(backup)
     disk = play.members[backup].disk
@@ -111,7 +111,7 @@ def test_an_epoch_has_one_table():
 
 
 def test_no_more_batches_wait_for_the_one_before_than_a_window():
-    play = GroupPlay()
+    play = ProtocolHarness()
     member = play.members[led(play)[1]]
     batch = member.disk.frames[-1].batch
     member.state.early.update(dict.fromkeys(range(4, 4 + play.plan.window), batch))
@@ -123,7 +123,7 @@ def test_no_more_batches_wait_for_the_one_before_than_a_window():
     assert left_over(member) == ["early batches"]
 
 
-class LoggedCheckpoints(LoggedPlay, CheckpointPlay):
+class LoggedCheckpoints(RealLogHarness, CheckpointHarness):
     """Marks, and real logs that are let go of."""
 
 
@@ -143,7 +143,7 @@ def test_a_file_of_the_log_that_nobody_needs_is_left_over():
 
 
 def test_a_group_without_faults_goes_through_few_views():
-    play, gathering = GroupPlay(), Gathering()
+    play, gathering = ProtocolHarness(), Gathering()
     leader = play.lead()
     gathering.begin(play.checkers.views)
     for count in range(VIEWS_MAX + 1):
@@ -156,7 +156,7 @@ def test_a_group_without_faults_goes_through_few_views():
 
 
 def test_a_copy_of_a_disk_is_judged_and_its_member_does_not_notice():
-    play = LoggedPlay()
+    play = RealLogHarness()
     leader, backup, _ = led(play)
     disk = play.members[backup].disk
     earlier = disk.platters.clone()
@@ -171,7 +171,7 @@ def test_a_copy_of_a_disk_is_judged_and_its_member_does_not_notice():
 
 
 def test_a_damaged_copy_of_the_superblock_is_missed_until_an_opening_has_repaired_it():
-    play = LoggedPlay()
+    play = RealLogHarness()
     _, backup, _ = led(play)
     platters = play.members[backup].disk.platters
     platters.make_unreadable(superblock.FILE, 0)

@@ -7,17 +7,17 @@ import pytest
 from fusee.base.limits import STORE_BEHIND_S_MAX
 from fusee.runtime.tick_scheduler import DELAY_S
 from sim.cluster.process import ReplicaProcess
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 pytestmark = pytest.mark.slow
 
 
-async def run(play: ClusterPlay, at: ReplicaProcess, workflow_id: str) -> None:
+async def run(play: ClusterHarness, at: ReplicaProcess, workflow_id: str) -> None:
     await play.start(at.world, workflow_id, [["effect", 0]])
     await play.result(at.world, workflow_id)
 
 
-async def hang(play: ClusterPlay, *replicas: ReplicaProcess) -> None:
+async def hang(play: ClusterHarness, *replicas: ReplicaProcess) -> None:
     """Let stores hang until their engines know that they are behind."""
     for replica in replicas:
         replica.is_store_hanging = True
@@ -28,7 +28,7 @@ async def hang(play: ClusterPlay, *replicas: ReplicaProcess) -> None:
 
 
 def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
-    play = ClusterPlay()
+    play = ClusterHarness()
 
     async def story() -> None:
         first = await play.lead()
@@ -49,7 +49,7 @@ def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
 
 
 def test_a_backup_whose_store_hangs_leaves_runs_in_the_log_unless_it_has_to_lead():
-    play = ClusterPlay()
+    play = ClusterHarness()
 
     async def story() -> None:
         primary = await play.lead()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import sim.scenarios
-from sim.harness.engine import Play
-from sim.harness.standalone_log import LogPlay
+from sim.harness.engine import EngineHarness
+from sim.harness.standalone_log import StandaloneLogHarness
 from sim.scenarios import ScenarioFailed
 from sim.scenarios.engine.results_are_recorded_before_they_are_used import Chain
 from tests.support.unsupported import skipped_if_not_here
@@ -22,7 +22,7 @@ def test_the_promise_is_kept(name):
 
 
 def test_a_moment_that_never_comes_is_an_error():
-    play = Play()
+    play = EngineHarness()
     play.app(Chain())
     play.at(record="AttemptFailed").crash()
     play.live()
@@ -36,7 +36,7 @@ def test_clients_that_never_come_to_their_end_are_stuck():
         async def drive(self, client) -> None:
             await client.engine.get("any", "nobody-ends").result()
 
-    play = Play()
+    play = EngineHarness()
     play.app(Waiting())
 
     with pytest.raises(Exception, match="nobody-ends"):
@@ -44,7 +44,7 @@ def test_clients_that_never_come_to_their_end_are_stuck():
 
 
 def test_a_log_that_should_have_been_refused_is_a_violation():
-    play = LogPlay()
+    play = StandaloneLogHarness()
     play.open()
     play.append()
     play.expect_refusal(ValueError)  # type: ignore[arg-type]

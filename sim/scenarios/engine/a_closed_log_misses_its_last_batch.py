@@ -6,17 +6,17 @@ from random import Random
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import UNIT_SIZE
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.a_failed_write_is_the_end import Steps
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Steps())
     play.live()
     expect_sealed(play)
 
 
-def expect_sealed(play: Play) -> None:
+def expect_sealed(play: EngineHarness) -> None:
     file, offset = play.device.batches[-1]
     play.disk.garble(file, offset // UNIT_SIZE, Random(1))
     try:

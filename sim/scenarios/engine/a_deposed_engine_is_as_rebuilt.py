@@ -11,7 +11,7 @@ from fusee import Context, Query, Retry, Signal, current_step
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 approve = Signal[str]("approve")
 booked = Signal[str]("booked")
@@ -71,7 +71,7 @@ class Orders:
         await client.result(name)
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     play.app(Orders())
     play.everywhere()
     play.everywhere(surviving=2, seed=1)

@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Steps:
@@ -31,7 +31,7 @@ class Steps:
         await client.result("one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Steps())
     play.at(record="Completed", position=2).fail_once()
     if play.live():

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from fusee.testing.world.world import Settings
 from fusee.vr.reconfig.members import GUESTS_FROM
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 CONNECTIONS_MAX = 5
 """Calls that cross may end each other a few times."""
 
 
-class Play(ClusterPlay):
+class Play(ClusterHarness):
     """Slot 0 has a slow disk, so that it learns for a while."""
 
-    settings = (Settings(restart_us_max=50_000, flush_ns=30_000_000), *ClusterPlay.settings[1:])
+    settings = (Settings(restart_us_max=50_000, flush_ns=30_000_000), *ClusterHarness.settings[1:])
 
 
 def play(play: Play) -> None:

@@ -11,7 +11,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import LARGE, Play
+from sim.harness.engine import LARGE, EngineHarness
 
 word = Signal[str]("word")
 LONG = "x" * 1_200_000
@@ -40,7 +40,7 @@ class Replaced:
             client.expect("one/1" in client.ledger.facts.closed, False, "ended, not replaced")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Replaced(), is_slow=True, sizes=LARGE)
     play.at(record="Closed", of="one/1").crash("told")
     play.live()

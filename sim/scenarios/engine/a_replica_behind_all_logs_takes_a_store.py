@@ -5,12 +5,12 @@ from __future__ import annotations
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world.world import Settings
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 TINY = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=8 * KIB)
 
 
-class Play(ClusterPlay):
+class Play(ClusterHarness):
     """Three replicas whose logs are soon let go of."""
 
     settings = (Settings(restart_us_max=50_000, sizes=TINY),) * 3

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from fusee.testing.world.world import Settings
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 from sim.scenarios.engine.a_replica_behind_all_logs_takes_a_store import TINY
 
 
-class Play(ClusterPlay):
+class Play(ClusterHarness):
     """One of the replicas has a disk that takes 0.3 s for each write."""
 
     settings = (

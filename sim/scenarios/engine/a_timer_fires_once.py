@@ -13,7 +13,7 @@ from fusee.engine.turns import run_turns
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 
@@ -79,8 +79,8 @@ def _unload_in_between(core: Any, run: Any) -> None:
             run_turns(core, 1)
 
 
-def play(play: Play) -> None:
-    other = Play()
+def play(play: EngineHarness) -> None:
+    other = EngineHarness()
     other.app(Overtaken())
     other.finish()
     other.check()

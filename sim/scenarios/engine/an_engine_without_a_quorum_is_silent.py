@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from sim.harness.engine_group import Seat
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.calls_survive_their_primary import Counting
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     app = Counting()
     play.app(app)
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

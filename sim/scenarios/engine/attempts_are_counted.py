@@ -10,7 +10,7 @@ from fusee import Context, Retry
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Stubborn:
@@ -35,7 +35,7 @@ class Stubborn:
         client.expect(await client.result("one"), "4 attempts", "the end")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Stubborn())
     play.at(record="AttemptFailed", nth=2).crash("landed")
     play.live()

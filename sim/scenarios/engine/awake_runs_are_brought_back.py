@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Interrupted:
@@ -40,7 +40,7 @@ class Interrupted:
         client.expect(await client.result("one"), 2, "the result")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Interrupted())
     play.live()
     play.finish()

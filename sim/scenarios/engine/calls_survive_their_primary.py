@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 more = Signal[int]("more")
 
@@ -36,7 +36,7 @@ class Counting:
             client.expect(await run.result(), total, "what the signals add up to")
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     play.app(Counting())
     for surviving in (0, 1, 2):
         play.away(surviving=surviving)

@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.a_closed_log_misses_its_last_batch import expect_sealed
 
 APART_S = 0.0001
@@ -41,7 +41,7 @@ class Blocking:
         await client.result("one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Blocking(), is_slow=True)
     play.live()
     expect_sealed(play)

@@ -12,7 +12,7 @@ from fusee import Context, RunNotFound
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 STORED_S = 1.0
 """By then the run store has what was committed before."""
@@ -52,7 +52,7 @@ class Cleaner:
                 client.blame(f"a deleted run is back: {await run.describe()}")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Cleaner(), is_slow=True)
     play.live()
     play.finish()

@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 
 class Rounds:
@@ -37,7 +37,7 @@ class Rounds:
         client.expect(await client.engine.delete("a", 2), False, "a run that is gone")
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     play.app(Rounds())
     play.everywhere(seed=3)
     play.everywhere(surviving=1, seed=3, comes_back=True)

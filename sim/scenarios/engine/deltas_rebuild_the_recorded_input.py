@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 TURNS = 4
 
@@ -42,7 +42,7 @@ class Chats:
         client.expect(client.ledger.facts.input_deltas, 2 * (TURNS - 1), "inputs stored as deltas")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Chats())
     play.at(record="Scheduled", position=5).crash("landed")
     play.live()

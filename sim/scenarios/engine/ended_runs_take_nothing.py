@@ -11,7 +11,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[int]("word")
 
@@ -39,6 +39,6 @@ class Late:
         await asyncio.gather(*sending, client.result("one"))
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Late(), is_slow=True)
     play.finish()

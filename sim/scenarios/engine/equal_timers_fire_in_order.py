@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 COUNT = 12
 
@@ -37,6 +37,6 @@ class Alarms:
         client.expect(await client.result("one"), list(range(COUNT)), "the order of alarms")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Alarms())
     play.finish()

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.a_failed_write_is_the_end import Steps
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Steps())
     play.at(record="Scheduled", position=1).crash("landed")
     play.live()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import fusee
 from fusee import Context, Retry, Signal, current_step
 from fusee.base.format_levels import INITIAL_LEVEL
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
@@ -59,7 +59,7 @@ def _refuse(step: StepContext) -> str:
 class Jobs:
     """Workflows of sync steps that a scene ends by hand, and what scenes do with them."""
 
-    def __init__(self, play: RolePlay) -> None:
+    def __init__(self, play: RoleHarness) -> None:
         self.calls: list[Call] = []
         self._play = play
         play.app(self)
@@ -93,7 +93,7 @@ class Jobs:
     def scene(self, scene: Callable[[Jobs, Seat, Seat], Awaitable[None]], kind: str = "") -> None:
         """Play a scene that begins when the first of two engines leads and runs the first call."""
 
-        async def played(play: RolePlay, one: Seat, two: Seat) -> None:
+        async def played(play: RoleHarness, one: Seat, two: Seat) -> None:
             self.calls, self.group = [], play.group
             self.group.elect(one)
             await self.group.settle()
@@ -221,7 +221,7 @@ async def a_failure_is_an_attempt(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.expect(retry.step.attempt, 2, "the next attempt")
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     jobs = Jobs(play)
     jobs.scene(its_record_is_undecided)
     jobs.scene(it_waits_for_a_turn)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from fusee.engine.commands import messages
 from fusee.engine.outcome_transfer import accept, pending_attempts
 from fusee.wire.calls import StepOutcome
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import Jobs
 
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ async def the_own_copy_waits_at_the_gate(jobs: Jobs, one: Seat, two: Seat) -> No
     jobs.elect(two)
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     jobs = Jobs(play)
     jobs.scene(the_attempt_has_failed_meanwhile)
     jobs.scene(the_step_has_its_outcome, "then-read")

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
     from sim.harness.engine_group import Seat
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 GRACE_S = 5.0
 
@@ -41,11 +41,11 @@ class Worker:
         raise NotImplementedError
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     worker = Worker()
     play.app(worker)
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

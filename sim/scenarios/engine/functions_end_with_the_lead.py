@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
     from sim.harness.engine_group import Seat
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 STOPPED_S_MAX = 5.0
 
@@ -55,11 +55,11 @@ class Holder:
         raise NotImplementedError
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     holder = Holder()
     play.app(holder)
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

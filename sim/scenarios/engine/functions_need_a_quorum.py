@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
     from sim.harness.engine_group import Seat
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 
 class Caller:
@@ -36,11 +36,11 @@ class Caller:
         raise NotImplementedError
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     caller = Caller()
     play.app(caller)
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

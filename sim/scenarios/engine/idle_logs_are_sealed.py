@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.a_failed_write_is_the_end import Steps
 
 if TYPE_CHECKING:
@@ -21,6 +21,6 @@ class Idle(Steps):
         await client.result("two")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Idle())
     play.finish()

@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Again:
@@ -32,6 +32,6 @@ class Again:
             await client.result("one", number)
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Again())
     play.finish()

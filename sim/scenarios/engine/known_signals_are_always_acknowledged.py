@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 
@@ -33,7 +33,7 @@ class Once:
         client.expect(await client.signal("one", word, "no", "2"), False, "signal 2 is taken")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Once())
     play.live()
     play.finish()

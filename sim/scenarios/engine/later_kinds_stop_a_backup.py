@@ -12,7 +12,7 @@ from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import ShardId
 from fusee.record.group import MARKS_MAX, STARTS, encode_group, encode_records
 from fusee.record.kinds import Started
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.functions_need_a_quorum import Caller
 
 if TYPE_CHECKING:
@@ -25,13 +25,13 @@ LATER = {
 }
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     play.app(Caller())
     for what, later in LATER.items():
         play.scene(partial(_meet, what, later))
 
 
-async def _meet(what: str, later: bytes, play: RolePlay, one: Seat, two: Seat) -> None:
+async def _meet(what: str, later: bytes, play: RoleHarness, one: Seat, two: Seat) -> None:
     group = play.group
     group.on_decided = lambda batch: None  # The checkers are of this release, too.
     group.keep([[(ShardId(0), BEGIN)], [(ShardId(0), later)]])

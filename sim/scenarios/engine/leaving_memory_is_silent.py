@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 
@@ -41,7 +41,7 @@ class Saga:
             await client.until(lambda: client.engine.life.core.table.latest("one").program)
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Saga())
     play.live()
     play.finish()

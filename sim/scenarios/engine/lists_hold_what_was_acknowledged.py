@@ -10,7 +10,7 @@ from fusee import Context, SearchKey
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 size = SearchKey[int]("Size")
 
@@ -35,6 +35,6 @@ class Sizes:
             client.expect(counted.groups, {"completed": 1}, f"runs of size {number}")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Sizes())
     play.finish()

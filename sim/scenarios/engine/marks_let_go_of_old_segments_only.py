@@ -5,12 +5,12 @@ from __future__ import annotations
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world.world import Settings
-from sim.harness.unreadable_batch import HurtPlay, log_of
+from sim.harness.unreadable_batch import UnreadableBatchHarness, log_of
 
 LARGE = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=4096 * KIB)
 
 
-class Play(HurtPlay):
+class Play(UnreadableBatchHarness):
     """Three replicas whose logs are kept for some hundred batches."""
 
     settings = (Settings(restart_us_max=50_000, sizes=LARGE),) * 3

@@ -11,7 +11,7 @@ from fusee import Context, Query, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 heard = Query[None, list[str]]("heard")
@@ -54,6 +54,6 @@ class Listener:
         client.expect(await client.result("one"), WORDS, "all words")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Listener(), park_after_s=0.001)
     play.finish()

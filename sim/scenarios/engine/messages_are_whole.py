@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import LARGE, Play
+from sim.harness.engine import LARGE, EngineHarness
 
 letter = Signal[str]("letter")
 LONG = "x" * 700_000
@@ -44,7 +44,7 @@ class Letters:
         await client.result("writer")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Letters(LONG), sizes=LARGE)
     play.at(record="Completed", of="writer/1", position=1).crash("told")
     play.live()

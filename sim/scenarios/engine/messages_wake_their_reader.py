@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.messages_are_whole import Letters
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Letters("short"))
     play.finish()

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
     from sim.harness.engine_group import Seat
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 
 COUNT = 60
 go = Signal[None]("go")
@@ -43,11 +43,11 @@ class Waiters:
         raise NotImplementedError
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     waiters = Waiters()
     play.app(waiters)
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

@@ -16,7 +16,7 @@ from fusee.record.kinds import AttemptFailed
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Retried:
@@ -66,6 +66,6 @@ def _fail_in_replay(core: Any, run: Any) -> None:
     fire_timers(core, 1)
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Retried())
     play.finish()

@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Pair:
@@ -38,7 +38,7 @@ class Pair:
         client.expect(await client.result("one"), 1, "outcomes in one turn")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Pair())
     play.at(record="Scheduled", position=3).crash("landed")
     play.live()

@@ -12,7 +12,7 @@ from fusee.engine.turns import run_turns
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class GivenUp:
@@ -62,6 +62,6 @@ def _unload_in_between(core: Any, run: Any) -> None:
     core.reload(run)
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(GivenUp())
     play.finish()

@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 
@@ -35,6 +35,6 @@ class Moment:
         await client.result("one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Moment())
     play.finish()

@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Race:
@@ -44,7 +44,7 @@ class Race:
         client.expect(await client.result("race"), ["quick", "slow"], "the order of ends")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Race())
     play.at(record="Scheduled", position=3).crash("landed")
     play.live()

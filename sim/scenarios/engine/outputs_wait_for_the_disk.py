@@ -11,7 +11,7 @@ from fusee import Context, Query, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 go = Signal[str]("go")
 progress = Query[None, list[str]]("progress")
@@ -56,6 +56,6 @@ class Everything:
         await client.refused(self.everything, "one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Everything(), is_slow=True)
     play.finish()

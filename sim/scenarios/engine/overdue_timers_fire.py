@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Sleeper:
@@ -28,7 +28,7 @@ class Sleeper:
         await client.result("one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Sleeper())
     play.at(record="Scheduled", position=1).crash("landed")
     play.live()

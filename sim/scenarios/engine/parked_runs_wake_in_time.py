@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 NAMES = ("short", "long")
 
@@ -47,7 +47,7 @@ class Sleepers:
         client.expect(await client.result("long"), "slept 300 s", "the long one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Sleepers())
     play.live()
     play.finish()

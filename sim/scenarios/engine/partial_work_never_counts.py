@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any
 
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import GIVE_UP, Jobs
 
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ async def it_read_behind_undecided_records(jobs: Jobs, one: Seat, two: Seat) -> 
     await the_successor_decides(jobs, two, 4, position=2)
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     jobs = Jobs(play)
     jobs.scene(it_saw_the_deposition)
     jobs.scene(it_saw_the_handover)

@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Repeated:
@@ -32,7 +32,7 @@ class Repeated:
             client.die()
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Repeated())
     play.live()
     play.finish()

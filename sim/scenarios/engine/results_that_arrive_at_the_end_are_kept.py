@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Leaving:
@@ -41,10 +41,10 @@ class Leaving:
         client.expect(await client.result("one"), "done", "the result")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     for ends_before in (True, False):
         if not ends_before:
-            other = Play()
+            other = EngineHarness()
             other.app(Leaving(ends_before=False))
             other.live()
             other.finish()

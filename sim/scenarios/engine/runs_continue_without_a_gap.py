@@ -11,7 +11,7 @@ from fusee import Context, Query, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import LARGE, Play
+from sim.harness.engine import LARGE, EngineHarness
 
 begin = Signal[str]("begin")
 word = Signal[str]("word")
@@ -62,7 +62,7 @@ class Relay:
         client.expect(await run.result(), ["a", "b", "c"], "what the runs have heard")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Relay(), sizes=LARGE)
     play.at(record="Closed", of="one/1").crash("told")
     play.live()

@@ -10,7 +10,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import TINY, Play
+from sim.harness.engine import TINY, EngineHarness
 
 
 class Long:
@@ -31,7 +31,7 @@ class Long:
         await client.result("one")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Long(), sizes=TINY)
     play.at(makes="segment-", nth=2).crash("lost")
     play.live()

@@ -10,7 +10,7 @@ from fusee import Context, Query, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 progress = Query[None, list[str]]("progress")
@@ -40,7 +40,7 @@ class Twice:
         client.expect(await client.result("one"), ["first", "second"], "signals as they were read")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Twice())
     play.live()
     play.finish()

@@ -10,7 +10,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 word = Signal[str]("word")
 
@@ -42,7 +42,7 @@ class Buffered:
         client.expect(await client.result("one"), ["first", "second"], "signals as they were read")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Buffered())
     play.live()
     play.finish()

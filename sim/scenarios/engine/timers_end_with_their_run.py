@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 
 class Hasty:
@@ -33,6 +33,6 @@ class Hasty:
         await asyncio.sleep(1)  # Long enough to be idle for a moment.
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Hasty())
     play.finish()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import ShardId
 from fusee.engine.run_table import DamagedTable
 from fusee.record.group import encode_group
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.functions_need_a_quorum import Caller
 
 if TYPE_CHECKING:
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 NO_RECORDS = b"\x90"
 
 
-def play(play: RolePlay) -> None:
+def play(play: RoleHarness) -> None:
     play.app(Caller())
 
-    async def scene(play: RolePlay, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
         group = play.group
         group.keep([[(ShardId(0), encode_group("nobody", 1, 0, NO_RECORDS))]])
         group.tell()

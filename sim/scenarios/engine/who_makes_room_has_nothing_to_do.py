@@ -11,7 +11,7 @@ from fusee import Context, Signal
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
 
-from sim.harness.engine import Play
+from sim.harness.engine import EngineHarness
 
 go = Signal[int]("go")
 COUNT = 200
@@ -51,7 +51,7 @@ class Crowded:
         client.expect(client.engine.life.core.table.open_count, 0, "runs that nobody brings back")
 
 
-def play(play: Play) -> None:
+def play(play: EngineHarness) -> None:
     play.app(Crowded(), memory_bytes=1)
     play.live()
     play.finish()

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(8)
     play.enter(2)
     play.jump(2, op=6, count=3)

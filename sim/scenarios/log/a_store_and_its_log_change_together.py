@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from random import Random
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 CALLS = 16
 """More than there are."""
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     for calls in range(CALLS):
-        one = MemberPlay()
+        one = ReplicaLogHarness()
         one.write(3)
         one.enter(2)
         one.cut_off(one.jump_duty(2, op=6, count=2), calls, Random(calls))

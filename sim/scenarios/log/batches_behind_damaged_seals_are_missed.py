@@ -5,12 +5,12 @@ from __future__ import annotations
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.tags import BLOCK_UNITS
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     for bit_of in (0, 3):
-        other = LogPlay()
+        other = StandaloneLogHarness()
         other.open()
         other.append()
         other.seal()

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(3)
     for view, kept_op in ((1, 1), (2, 3)):
         play.enter(view)

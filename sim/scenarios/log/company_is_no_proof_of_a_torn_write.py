@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.testing.world.device import SimDevice
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     play.append()

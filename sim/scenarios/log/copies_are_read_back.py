@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log import superblock as sb
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     play.device.lose_after(1)

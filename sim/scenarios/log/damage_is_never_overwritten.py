@@ -5,10 +5,10 @@ from __future__ import annotations
 from random import Random
 
 from fusee.vr.ready import Write
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(3)
     play.disk.rot(3)
     for seed in range(4):

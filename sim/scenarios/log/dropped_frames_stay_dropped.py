@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log.segment import segment_name
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     while play.log._writer.offset + BLOCK_SIZE < play.log._writer.size_bytes:
         play.append()

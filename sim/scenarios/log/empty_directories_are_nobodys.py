@@ -5,12 +5,12 @@ from __future__ import annotations
 from fusee.io.wal.replica_open import MemberBarred, open_replica_log
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 from sim.protocol.logged_disk import InlineSubmitter
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(2)
     device = SimDevice(Disk())
     try:

@@ -7,7 +7,7 @@ from random import Random
 from fusee.io.wal.bootstrap import found_group
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 from sim.protocol.logged_disk import LoggedDisk
 from sim.protocol.peer_numbers import member_table
 from sim.scenarios.vr.groups_are_founded_on_a_log import write_alone
@@ -16,7 +16,7 @@ FIRST_SEGMENT = 6
 """So many batches fill it."""
 
 
-class FoundedPlay(MemberPlay):
+class FoundedPlay(ReplicaLogHarness):
     """Slot 0, whose directory was that of a lone engine."""
 
     def __init__(self) -> None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import NOTHING
 from fusee.vr.ready import Save
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(2)
     play.enter(2)
     play.install(2, play.id_at(1), 3)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from random import Random
 
 from fusee.vr.ready import Install
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 TRIES = 12
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(4)
     for view in range(1, TRIES + 1):
         play.enter(view)

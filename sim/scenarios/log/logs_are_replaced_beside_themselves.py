@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(4)
     play.enter(1)
     base = play.id_at(1)

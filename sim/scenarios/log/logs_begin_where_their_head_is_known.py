@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(6)  # They fill the first segment.
     first = play.disk.frames[0].batch
     play.disk.make_unreadable(1)

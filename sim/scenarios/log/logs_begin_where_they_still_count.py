@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.replica_log import MemberPlay
+from sim.harness.replica_log import ReplicaLogHarness
 
 
-def play(play: MemberPlay) -> None:
+def play(play: ReplicaLogHarness) -> None:
     play.write(9)  # The second segment begins with one of these.
     play.enter(2)
     start = play.install(2, play.id_at(3), 5)

@@ -6,10 +6,10 @@ from random import Random
 
 from fusee.base.limits import UNIT_SIZE
 from fusee.log import superblock as sb
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     random = Random(1)

@@ -8,11 +8,11 @@ from fusee.base.limits import BLOCK_SIZE
 from fusee.io.wal.files import load_superblock
 from fusee.log import superblock as sb
 from fusee.testing.world.device import PowerLost, SimDevice
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     older = play.disk.clone().names[sb.FILE]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import UNIT_SIZE
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     play.append()

@@ -7,10 +7,10 @@ from random import Random
 from fusee.base.errors import DirectoryRefused
 from fusee.log import superblock as sb
 from fusee.log.segment import spare_name
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.fill()
     play.fill()

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.base.errors import DirectoryRefused
 from fusee.log import superblock as sb
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     before = bytes(play.disk.names[sb.FILE].image)

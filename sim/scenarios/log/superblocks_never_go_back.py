@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.log import superblock as sb
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     before = play.disk.names[sb.FILE].unit(0)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from random import Random
 
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     for calls in range(10):
-        other = LogPlay()
+        other = StandaloneLogHarness()
         other.expect_opening()
         other.fill()
         other.fill()

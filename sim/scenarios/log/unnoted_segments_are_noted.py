@@ -6,10 +6,10 @@ from random import Random
 
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.log.segment import segment_name
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     play.append()
     play.device.crash_after(1, Random(1))

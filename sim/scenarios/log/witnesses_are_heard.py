@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.base.errors import AcknowledgedDataLost
-from sim.harness.standalone_log import LogPlay
+from sim.harness.standalone_log import StandaloneLogHarness
 
 
-def play(play: LogPlay) -> None:
+def play(play: StandaloneLogHarness) -> None:
     play.open()
     for _ in range(3):
         play.append(900)

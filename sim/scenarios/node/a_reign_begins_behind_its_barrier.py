@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import Batches
-from sim.harness.node import NodePlay
+from sim.harness.node import NodeHarness
 
 
-def play(play: NodePlay) -> None:
+def play(play: NodeHarness) -> None:
     leader = play.lead()
     following, last = (leader + 1) % 3, (leader + 2) % 3
     play.decide(leader, 2)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from sim.harness.node import NodePlay
+from sim.harness.node import NodeHarness
 
 
-def play(play: NodePlay) -> None:
+def play(play: NodeHarness) -> None:
     leader = play.lead()
     play.decide(leader, 3)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.node import NodePlay
+from sim.harness.node import NodeHarness
 
 
-def play(play: NodePlay) -> None:
+def play(play: NodeHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.hold(leader, type(None))  # News wait until the application has time for them.

@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-from sim.harness.node import NodePlay
+from sim.harness.node import NodeHarness
 
 
-def may_act(play: NodePlay, slot: int) -> bool:
+def may_act(play: NodeHarness, slot: int) -> bool:
     member = play.members[slot]
     return member.seat.may_act_until_ns > member.now_ns
 
 
-def lead_and_act(play: NodePlay, *, other_than: int | None = None) -> int:
+def lead_and_act(play: NodeHarness, *, other_than: int | None = None) -> int:
     leader = play.lead(other_than=other_than)
     play.decide(leader)
     play.expect(may_act(play, leader), "a primary with a quorum may not act")
     return leader
 
 
-def play(play: NodePlay) -> None:
+def play(play: NodeHarness) -> None:
     asleep = lead_and_act(play)
     play.stop(asleep)
     successor = lead_and_act(play, other_than=asleep)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.node import NodePlay
+from sim.harness.node import NodeHarness
 
 
-def play(play: NodePlay) -> None:
+def play(play: NodeHarness) -> None:
     leader = play.lead()
     play.decide(leader, 5)
     for target in ((leader + 1) % 3, leader):

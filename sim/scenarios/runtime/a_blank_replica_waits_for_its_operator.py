@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         group, primary = play.group, await play.lead()
         lost = play.backup()

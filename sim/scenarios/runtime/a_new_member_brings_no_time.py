@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sim.harness.cluster import STEP_S, ClusterPlay
+from sim.harness.cluster import STEP_S, ClusterHarness
 
 HOUR_US = 3_600_000_000
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         await play.lead()
         new = play.backup()

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.testing.world.disk import FREE_BYTES
-from sim.harness.unreadable_batch import HurtPlay
+from sim.harness.unreadable_batch import UnreadableBatchHarness
 
 
-def play(play: HurtPlay) -> None:
+def play(play: UnreadableBatchHarness) -> None:
     async def story() -> None:
         primary = await play.lead()
         hurt = await play.hurt(primary)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.state import MS, ProtocolTiming
 from sim.cluster.starvation import Starvation
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-class WithoutBackoff(ClusterPlay):
+class WithoutBackoff(ClusterHarness):
     timing = ProtocolTiming(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=150 * MS)
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.unreadable_batch import HurtPlay
+from sim.harness.unreadable_batch import UnreadableBatchHarness
 
 
-def play(play: HurtPlay) -> None:
+def play(play: UnreadableBatchHarness) -> None:
     async def story() -> None:
         primary = await play.lead()
         late, third = await play.leave_behind(primary)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.harness.unreadable_batch import HurtPlay, log_of
+from sim.harness.unreadable_batch import UnreadableBatchHarness, log_of
 
 if TYPE_CHECKING:
     from sim.cluster.machine import Machine
 
 
-def play(play: HurtPlay) -> None:
+def play(play: UnreadableBatchHarness) -> None:
     async def story() -> None:
         primary = await play.lead()
         backup = play.backup()

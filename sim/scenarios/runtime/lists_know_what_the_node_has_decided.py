@@ -8,13 +8,13 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 if TYPE_CHECKING:
     from fusee import Engine
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def start_and_list(engine: Engine) -> list[str]:
         log, workflow = engine.life.core.log, play.group.registry.newest("perform")
         starting = asyncio.ensure_future(engine.start(workflow, "a", [["effect", 0]]))

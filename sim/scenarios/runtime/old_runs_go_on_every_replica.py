@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.unreadable_batch import HurtPlay
+from sim.harness.unreadable_batch import UnreadableBatchHarness
 
 
-def play(play: HurtPlay) -> None:
+def play(play: UnreadableBatchHarness) -> None:
     async def story() -> None:
         play.group.registry.newest("perform").retention_s = 2
         primary = await play.lead()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 if TYPE_CHECKING:
     from sim.cluster.process import ReplicaProcess
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 HOUR_US = 3_600_000_000
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         first = await play.lead()
         await play.start(play.backup(), "a", [["sleep", 3_000]])

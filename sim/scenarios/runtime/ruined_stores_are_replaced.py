@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.harness.unreadable_batch import HurtPlay, log_of
+from sim.harness.unreadable_batch import UnreadableBatchHarness, log_of
 
 if TYPE_CHECKING:
     from fusee.io.wal.replica import ReplicaLog
     from sim.cluster.machine import Machine
 
 
-def play(play: HurtPlay) -> None:
+def play(play: UnreadableBatchHarness) -> None:
     async def story() -> None:
         primary = await play.lead()
         for damage in ("gone", "known", "hidden"):
@@ -56,5 +56,5 @@ def _ruin(hurt: Machine, damage: str) -> int:
     return store_op
 
 
-def _expect_another(play: HurtPlay, hurt: Machine, before: int) -> None:
+def _expect_another(play: UnreadableBatchHarness, hurt: Machine, before: int) -> None:
     play.expect(_log(hurt).superblock.store_op > before, "it keeps a store that is of no use")

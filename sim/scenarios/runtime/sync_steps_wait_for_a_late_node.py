@@ -5,12 +5,12 @@ from __future__ import annotations
 from fusee.executor.lag_admission import BURST
 from fusee.testing.world.world import Settings
 from sim.cluster.starvation import Starvation
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 STEPS = 40
 
 
-class WithThreads(ClusterPlay):
+class WithThreads(ClusterHarness):
     settings = (Settings(sync_threads=32),) * 3
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 if TYPE_CHECKING:
     from sim.cluster.machine import Machine
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def until_it_knows(machine: Machine) -> None:
         def knows() -> bool:
             play.group.witness.promises.look_at(machine)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 from fusee.base.errors import NoQuorum
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         group, primary = play.group, await play.lead()
         old = primary.world

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from sim.cluster.operator import FOR_GOOD_S
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         group, primary = play.group, await play.lead()
         old, state = primary.world, primary.node.node.replica.state

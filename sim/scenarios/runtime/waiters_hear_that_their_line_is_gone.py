@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         primary, machine = await play.lead(), play.backup()
         await play.start(machine, "a", [["sleep", 500]])

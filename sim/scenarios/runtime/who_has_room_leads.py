@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.base.limits import STORAGE_RESERVE_BYTES
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
-def play(play: ClusterPlay) -> None:
+def play(play: ClusterHarness) -> None:
     async def story() -> None:
         first = await play.lead()
         first.world.disk.free_bytes = STORAGE_RESERVE_BYTES - 1

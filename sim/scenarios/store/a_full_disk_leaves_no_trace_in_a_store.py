@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import STATEMENTS, StorePlay
+from sim.harness.store import STATEMENTS, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a")
     play.catch_up()
     for statement in range(STATEMENTS):

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import StorePlay
+from sim.harness.store import StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a")
     play.catch_up()
     play.crash(lambda images: images[0])

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from sim.harness.store_files import FilePlay
+from sim.harness.store_files import StoreFileHarness
 from sim.store.world import Broken
 
 
-def play(play: FilePlay) -> None:
+def play(play: StoreFileHarness) -> None:
     play.at("sync", ".db")
     with suppress(Broken):
         play.open()

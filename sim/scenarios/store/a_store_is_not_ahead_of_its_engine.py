@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.base.limits import MIB, STORE_QUEUE_BYTES_MAX
-from sim.harness.store import SECOND_US, StorePlay
+from sim.harness.store import SECOND_US, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a")
     for _ in range(STORE_QUEUE_BYTES_MAX // (6 * MIB) + 1):
         play.log.work("a", bytes(6 * MIB))

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import STATEMENTS, StorePlay
+from sim.harness.store import STATEMENTS, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     for statement in range(STATEMENTS):
         play.log.start(f"{statement}")
         play.log.work("0", b"x" * 300)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import SECOND_US, StorePlay
+from sim.harness.store import SECOND_US, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a")
     play.catch_up()
     play.run_for(60 * SECOND_US)

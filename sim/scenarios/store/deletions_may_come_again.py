@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import HOUR_US, STATEMENTS, StorePlay
+from sim.harness.store import HOUR_US, STATEMENTS, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     for name in ("a", "b", "c"):
         play.log.start(name, retention_s=3600)
         play.log.work(name, b"x" * 3000)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from sim.files.page_cache import EVERYTHING
-from sim.harness.store_files import FilePlay
+from sim.harness.store_files import StoreFileHarness
 
 
-def play(play: FilePlay) -> None:
+def play(play: StoreFileHarness) -> None:
     play.open()
     play.work(is_saved=True)
     play.work(is_saved=False)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from fusee.record.attributes import Attribute, AttributeKind
-from sim.harness.store import HOUR_US, StorePlay
+from sim.harness.store import HOUR_US, StoreHarness
 
 TEN = Attribute(AttributeKind.NUMBER, 10)
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     for name, retention_s in (("short", 3600), ("long", 7200)):
         play.log.start(name, retention_s=retention_s)
         play.log.work(name, b"x" * 3000)

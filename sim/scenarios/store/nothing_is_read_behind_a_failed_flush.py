@@ -6,11 +6,11 @@ from contextlib import suppress
 
 from fusee.base.errors import RunStoreDamaged
 from sim.harness.store import SECOND_US
-from sim.harness.store_files import FilePlay
+from sim.harness.store_files import StoreFileHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: FilePlay) -> None:
+def play(play: StoreFileHarness) -> None:
     def turn(*, is_saved: bool) -> None:
         play.log.work("a")
         play.commit(is_mark=is_saved)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import HOUR_US, StorePlay
+from sim.harness.store import HOUR_US, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     for name in ("sleeps", "waits", "gets a signal"):
         play.log.start(name)
         play.log.park(name, 0 if name == "waits" else play.log.now_us + HOUR_US)

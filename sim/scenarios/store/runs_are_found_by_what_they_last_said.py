@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from fusee.record.attributes import Attribute, AttributeKind
-from sim.harness.store import StorePlay
+from sim.harness.store import StoreHarness
 
 TEN = Attribute(AttributeKind.NUMBER, 10)
 MANY = Attribute(AttributeKind.TEXT, "many")
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a")
     play.log.describe("a", {"Total": TEN, "Paid": TEN})
     play.catch_up()

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import StorePlay
+from sim.harness.store import StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     for n in range(20):
         play.log.start(f"{n}")
         play.log.now_us += 1

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.store import HOUR_US, StorePlay
+from sim.harness.store import HOUR_US, StoreHarness
 
 
-def play(play: StorePlay) -> None:
+def play(play: StoreHarness) -> None:
     play.log.start("a", retention_s=3600)
     play.log.go_on("a", unread=5)
     play.log.now_us += 2 * HOUR_US

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.pause import DECAY_MS, PausePlay
+from sim.harness.pause import DECAY_MS, PauseHarness
 
 
-def play(play: PausePlay) -> None:
+def play(play: PauseHarness) -> None:
     leader = play.back_off()
     play.pass_time(3 * DECAY_MS)
     play.expect(not play.survives(leader, 100), "the back-off lasts for ever")

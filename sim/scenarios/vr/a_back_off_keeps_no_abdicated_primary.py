@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.pause import PausePlay
+from sim.harness.pause import PauseHarness
 
 
-def play(play: PausePlay) -> None:
+def play(play: PauseHarness) -> None:
     leader = play.back_off()
     old = play.members[leader].state
     view = old.view

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
-from sim.harness.repair import RepairPlay
+from sim.harness.repair import RepairHarness
 
 
-def play(play: RepairPlay) -> None:
+def play(play: RepairHarness) -> None:
     leader = play.lead()
     hurt, _ = play.others(leader)
     play.hold(hurt, Made)  # Its own store does not have the batches yet.

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, _ = play.others(leader)
     play.hold(hurt, Made)  # Its own store goes on slowly, and does not have the batch yet.

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     behind, _ = play.others(leader)
     play.decide(leader, 2)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import Batches
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     late = 0  # Its clock is behind those of the others.
     play.expect(leader != late, "the late one leads")

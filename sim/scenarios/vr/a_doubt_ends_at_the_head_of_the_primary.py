@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.repair import RepairPlay
+from sim.harness.repair import RepairHarness
 
 
-def play(play: RepairPlay) -> None:
+def play(play: RepairHarness) -> None:
     leader = play.lead()
     hurt, _ = play.others(leader)
     play.decide(leader, 2)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from fusee.log.superblock import BatchId
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     backup, _ = play.others(leader)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     for step in (1, 2):
         leader = play.lead()
         play.decide(leader)

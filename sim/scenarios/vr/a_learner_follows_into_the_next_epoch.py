@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import LogRange
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     play.form(3, kept=0)
     old = play.lead()
     play.decide(old, 12)

@@ -6,10 +6,10 @@ A member would ask to leave its view, and be told. A learner has no say.
 from __future__ import annotations
 
 from fusee.vr.messages import LogRange
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     play.form(3, kept=0)
     leader = play.lead()
     play.decide(leader, 12)

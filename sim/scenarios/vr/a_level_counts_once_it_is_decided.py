@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.base.format_levels import INITIAL_LEVEL
-from sim.harness.upgrade import UpgradePlay
+from sim.harness.upgrade import UpgradeHarness
 
 
-def play(play: UpgradePlay) -> None:
+def play(play: UpgradeHarness) -> None:
     leader = play.lead()
     play.finalize(leader)
     play.end_epoch(leader)

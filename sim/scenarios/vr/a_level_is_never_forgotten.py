@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from sim.harness.upgrade import UpgradePlay
+from sim.harness.upgrade import UpgradeHarness
 
 
-def play(play: UpgradePlay) -> None:
+def play(play: UpgradeHarness) -> None:
     leader = play.lead()
     away, replaced = play.others(leader)
     play.finalize(leader)

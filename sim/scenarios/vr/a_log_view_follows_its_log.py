@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.ready import Install
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     behind, _ = play.others(leader)
     play.isolate(behind)

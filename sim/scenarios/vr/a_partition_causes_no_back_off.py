@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.pause import PAUSE_MS, PausePlay
+from sim.harness.pause import PAUSE_MS, PauseHarness
 
 
-def play(play: PausePlay) -> None:
+def play(play: PauseHarness) -> None:
     first = play.lead()
     play.isolate(first)
     play.pass_time(PAUSE_MS)

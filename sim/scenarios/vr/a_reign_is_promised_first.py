@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange
 from fusee.vr.ready import Save
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader, 2)
     second, backup = (leader + 1) % 3, (leader + 2) % 3

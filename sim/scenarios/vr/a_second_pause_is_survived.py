@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.pause import PAUSE_MS, PausePlay
+from sim.harness.pause import PAUSE_MS, PauseHarness
 
 
-def play(play: PausePlay) -> None:
+def play(play: PauseHarness) -> None:
     leader = play.back_off()
     # Together these last several times as long as the back-off takes to decay.
     for _ in range(10):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange, StartView
-from sim.harness.repair import RepairPlay
+from sim.harness.repair import RepairHarness
 
 
-def play(play: RepairPlay) -> None:
+def play(play: RepairHarness) -> None:
     leader = play.lead()
     play.decide(leader, 3)
     play.garble(leader, 1, 1)

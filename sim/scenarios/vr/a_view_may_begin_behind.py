@@ -5,10 +5,10 @@ Whoever answers tells only what it knows to be decided: here one member holds ot
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     play.form(5, kept=0)
     stale = play.lead()
     play.decide(stale)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from fusee.vr.log_selection import UndecidedBatch
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     _give_up_what_nobody_can_read(play)
     _keep_what_somebody_has(play)
 
 
-def _give_up_what_nobody_can_read(play: GroupPlay) -> None:
+def _give_up_what_nobody_can_read(play: ProtocolHarness) -> None:
     """One member had a batch and cannot read it, one never had it, one is dead."""
     leader = play.lead()
     other, dead = play.others(leader)
@@ -37,7 +37,7 @@ def _give_up_what_nobody_can_read(play: GroupPlay) -> None:
     play.pass_time(2_000)
 
 
-def _keep_what_somebody_has(play: GroupPlay) -> None:
+def _keep_what_somebody_has(play: ProtocolHarness) -> None:
     """The word comes to a member that then hears of somebody who has the batch."""
     leader = play.lead()
     size = len(play.members)

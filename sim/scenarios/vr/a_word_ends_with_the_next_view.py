@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.log_selection import UndecidedBatch
 from fusee.vr.messages import StartView
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     first = play.lead()
     play.decide(first)
     for slot in play.others():

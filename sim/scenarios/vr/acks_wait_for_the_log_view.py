@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange
 from fusee.vr.ready import Save
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader, 2)
     play.pass_time()  # All hear that it is decided: their patience is that of a sound view.

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import Chunk
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     behind, late = play.others(leader)
     play.isolate(behind)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 from sim.protocol.bounds import left_over
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     for _ in range(3):
         play.mark(leader)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.ready import Write
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     slow, _ = play.others(leader)
     play.decide(leader)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.disk import Condition
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader, 4)
     hurt, _ = play.others(leader)

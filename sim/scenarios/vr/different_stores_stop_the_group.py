@@ -6,11 +6,11 @@ from msgspec.structs import replace
 
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import PrepareOk
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 from sim.scenarios import ScenarioFailed
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     play.mark(leader)
     try:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import GetLog
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     second, third = (leader + 1) % 3, (leader + 2) % 3

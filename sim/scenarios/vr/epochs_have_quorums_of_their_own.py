@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     leader = play.lead()
     friend, _ = play.others(leader)
     new = [play.blank(3), play.blank(4)]

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, UncertainOps
 from fusee.vr.checkpoint.store_duties import Made
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.disk import GROUP, Frame, MemberDisk
 from sim.protocol.store import checkpoint_at
 
@@ -18,7 +18,7 @@ BATCHES = 7
 BASE_OP = 5
 
 
-class FoundedLate(GroupPlay):
+class FoundedLate(ProtocolHarness):
     """Slot 0 brings the log of a lone engine, and only the end of it."""
 
     def make_disk(self, slot: int) -> MemberDisk:

@@ -10,7 +10,7 @@ from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import build_batch
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.disk import GROUP
 from sim.protocol.logged_disk import SIZES, InlineSubmitter, LoggedDisk
 from sim.protocol.peer_numbers import member_table
@@ -18,7 +18,7 @@ from sim.protocol.peer_numbers import member_table
 BATCHES = 7
 
 
-class Founding(GroupPlay):
+class Founding(ProtocolHarness):
     """Slot 0 brings the log of a lone engine."""
 
     founded: BootstrapPoint

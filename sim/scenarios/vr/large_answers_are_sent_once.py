@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.base.limits import KIB
 from fusee.vr.messages import LogRange
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     behind, _ = play.others(leader)
     play.crash(behind)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import PrepareOk
-from sim.harness.protocol import MS, GroupPlay
+from sim.harness.protocol import MS, ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     old = play.lead()
     play.decide(old)
     play.pass_time(30)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import GetManifest, Offer
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     play.form(3)  # It remembers having had that batch.
     leader = play.lead()
     backup, _ = play.others(leader)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import Commit, DoViewChange, PrepareOk
 from sim.harness.protocol import STEPS_MAX
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     leader = play.lead()
     old, behind = play.others(leader)
     new = play.blank(old)

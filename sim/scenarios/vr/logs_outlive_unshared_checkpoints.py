@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Build, Made
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     behind, slow = play.others(leader)
     play.decide(leader, 2)

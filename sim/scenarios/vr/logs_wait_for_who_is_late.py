@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Build
 from fusee.vr.messages import Manifest
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     late, _ = play.others(leader)
     play.isolate(late)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.wire.hello import LocalIdentity, Purpose, Welcome, answer, check_welcome, hello_of
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.disk import GROUP, MemberDisk
 from sim.protocol.logged_disk import member_table
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from fusee.vr.messages import AnyMessage
 
 
-class Introduced(GroupPlay):
+class Introduced(ProtocolHarness):
     """Members hear each other only if each believes the other's hello."""
 
     def __init__(self) -> None:

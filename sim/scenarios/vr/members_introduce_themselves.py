@@ -4,11 +4,11 @@ acknowledges does not count before it has heard what is remembered of it."""
 from __future__ import annotations
 
 from fusee.vr.messages import Reminder
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.restored_disk import copy_of
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     forgetful, other = play.others(leader)

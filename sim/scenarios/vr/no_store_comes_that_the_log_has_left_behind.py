@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Build, Made
 from fusee.vr.ready import Keep
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, late = play.others(leader)
     old_op = play.mark(leader)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import msgspec
 
 from fusee.vr.messages import Commit
-from sim.harness.protocol import MS, GroupPlay
+from sim.harness.protocol import MS, ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.pass_time(20)

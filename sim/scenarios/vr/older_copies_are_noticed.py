@@ -6,14 +6,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.messages import Batches, DoViewChange, LogRange, Prepare
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.restored_disk import copy_of
 
 if TYPE_CHECKING:
     from fusee.vr.messages import AnyMessage
 
 
-class Behind(GroupPlay):
+class Behind(ProtocolHarness):
     """One member hears how the group stands, and gets no batch."""
 
     behind = -1

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.reconfig import LonePlay
+from sim.harness.reconfig import SingleReplicaHarness
 
 
-def play(play: LonePlay) -> None:
+def play(play: SingleReplicaHarness) -> None:
     leader = play.lead()
     play.decide(leader, 12)
     play.crash(leader)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     play.form(1)
     only = play.lead()
     play.decide(only, 2)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import Commit
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.pass_time(20)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 WRITE_MS = 400
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.crash(leader)

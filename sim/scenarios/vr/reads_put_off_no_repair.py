@@ -6,11 +6,11 @@ of N-8, ordered nothing any more.
 
 from __future__ import annotations
 
-from sim.harness.protocol import STEP_NS, GroupPlay
+from sim.harness.protocol import STEP_NS, ProtocolHarness
 from sim.protocol.disk import Condition
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     play.form(3, kept=0)
     leader = play.lead()
     play.decide(leader, 4)

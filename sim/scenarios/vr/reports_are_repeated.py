@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     old = play.lead()
     play.decide(old)
     play.pass_time(30)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange
 from fusee.vr.ready import Install, Save
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.pass_time()  # All hear that it is decided: their patience is that of a sound view.

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import ExitView
-from sim.harness.protocol import MS, GroupPlay
+from sim.harness.protocol import MS, ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     sleeper, _ = play.others(leader)
     play.pass_time(50)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import Batches, Offer
-from sim.harness.checkpoint import CheckpointPlay
+from sim.harness.checkpoint import CheckpointHarness
 
 
-def play(play: CheckpointPlay) -> None:
+def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, other = play.others(leader)
     play.hold(hurt, Made)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from random import Random
 
 from fusee.log.segment import segment_name
-from sim.harness.repair import RepairPlay
+from sim.harness.repair import RepairHarness
 from sim.log_damage import damage_blocks
 
 
-def play(play: RepairPlay) -> None:
+def play(play: RepairHarness) -> None:
     old = play.lead()
     play.decide(old, 2)
     play.members[old].hand_over(play.others(old)[0])

@@ -5,10 +5,10 @@ A later tick would find the work too, so only the check of each skipped look not
 
 from __future__ import annotations
 
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     play.pass_time(30)

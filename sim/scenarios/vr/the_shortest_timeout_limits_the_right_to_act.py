@@ -5,11 +5,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from fusee.vr.reads import quorum_ns
-from sim.harness.pause import PausePlay
+from sim.harness.pause import PauseHarness
 from sim.harness.protocol import MS
 
 
-def play(play: PausePlay) -> None:
+def play(play: PauseHarness) -> None:
     first = play.lead()
     patient = play.members[play.others(first)[0]]
     patient.timing = replace(patient.timing, silence_ns=600 * MS, quorum_ns=400 * MS)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 HOUR_US = 3_600_000_000
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.members[leader].wall_ahead_us = HOUR_US
     play.decide(leader)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 from sim.protocol.member import Member
 from sim.protocol.restored_disk import copy_of
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     slot = play.others(leader)[0]

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import GetBatches
-from sim.harness.repair import RepairPlay
+from sim.harness.repair import RepairHarness
 
 
-def play(play: RepairPlay) -> None:
+def play(play: RepairHarness) -> None:
     play.order(play.lead(), 8)  # At once: no batch says that another one is decided.
     play.settle()
     for slot in range(3):

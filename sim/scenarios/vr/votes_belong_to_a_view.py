@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import DoViewChange
 from fusee.vr.ready import Write
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     first = play.lead()
     play.decide(first)
     second, third = (first + 1) % 3, (first + 2) % 3

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.messages import ExitView
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     deaf, other = play.others(leader)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from fusee.vr.messages import Commit
 from fusee.vr.ready import Write
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader)
     slow = (leader + 2) % 3

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from sim.harness.protocol import LoggedPlay
+from sim.harness.protocol import RealLogHarness
 
 
-def play(play: LoggedPlay) -> None:
+def play(play: RealLogHarness) -> None:
     play.form(3, kept=0)
     leader = play.lead()
     play.decide(leader, 6)

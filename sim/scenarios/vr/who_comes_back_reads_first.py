@@ -5,10 +5,10 @@ from __future__ import annotations
 from fusee.vr.messages import ExitView
 from fusee.vr.replica import Replica
 from fusee.vr.state import Limits
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     leader = play.lead()
     play.decide(leader, 2)
     back, _ = play.others(leader)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from fusee.vr.ready import Stage
-from sim.harness.protocol import GroupPlay
+from sim.harness.protocol import ProtocolHarness
 
 
-def play(play: GroupPlay) -> None:
+def play(play: ProtocolHarness) -> None:
     play.form(5, kept=0)
     leader = play.lead()
     late = (leader + 1) % 5

@@ -5,10 +5,10 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from fusee.vr.messages import DoViewChange
-from sim.harness.reconfig import EpochPlay
+from sim.harness.reconfig import ReconfigHarness
 
 
-def play(play: EpochPlay) -> None:
+def play(play: ReconfigHarness) -> None:
     leader = play.lead()
     play.decide(leader, 2)
     friend, away = play.others(leader)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from random import Random
 
 from fusee.log import superblock
-from sim.harness.cluster import ClusterPlay
+from sim.harness.cluster import ClusterHarness
 
 
 def test_a_bad_copy_of_the_superblock_is_reported_by_the_replica_that_repaired_it():
-    play = ClusterPlay()
+    play = ClusterHarness()
 
     async def story() -> None:
         await play.lead()

@@ -18,7 +18,7 @@ from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
 from fusee.wire.calls import StepAttempt, StepOutcome
 from sim.harness.engine_group import Group, Seat
-from sim.harness.roles import RolePlay
+from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import Jobs
 from tests.support.aio import in_loop, until
 
@@ -39,7 +39,7 @@ def test_nothing_is_sent_before_the_group_has_the_format_level(caplog):
         assert one.line.sent == 0
         jobs.expect_pending()
 
-    Jobs(RolePlay()).scene(scene)
+    Jobs(RoleHarness()).scene(scene)
 
     assert caplog.text.count("fusee cluster upgrade --finalize") == 1
 
@@ -61,7 +61,7 @@ def test_an_outcome_is_sent_again_when_the_successor_does_not_commit_it():
 
         await jobs.expect_result(one, "first")
 
-    Jobs(RolePlay()).scene(scene)
+    Jobs(RoleHarness()).scene(scene)
 
 
 @pytest.mark.parametrize(
