@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
 	test-floors test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-engines clean wheels test-ansible demo-ansible
+	alerts dashboards bench bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -19,6 +19,7 @@ DEV := .venv/.dev-$(KEY)
 TLC := .venv/.tlc-$(KEY)
 CLUSTER := .venv/.cluster-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
+DOCS := .venv-docs/.tools-$(KEY)
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -143,6 +144,10 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
 
+docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
+	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
+	@echo "the manual: build/site/index.html"
+
 WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
 	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
@@ -155,7 +160,7 @@ bench-engines: $(PROJECT) ## compare with other engines, which it installs and s
 
 clean: ## remove what the other targets made
 	rm -rf .venv .venv-3.* .venv-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
-	rm -rf .venv-ansible .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
+	rm -rf .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -188,3 +193,12 @@ $(ANSIBLE): pyproject.toml
 	@.venv-ansible/bin/python -m pip install -qq --upgrade 'pip>=25.1'
 	@.venv-ansible/bin/python -m pip install -qq --no-compile --group ansible
 	@rm -f .venv-ansible/.tools-* && touch $@
+
+# The site's tools have their own environment too. They read the source without importing it.
+$(DOCS): pyproject.toml
+	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
+	@echo "environment: .venv-docs"
+	@test "$$(.venv-docs/bin/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv-docs
+	@.venv-docs/bin/python -m pip install -qq --upgrade 'pip>=25.1'
+	@.venv-docs/bin/python -m pip install -qq --no-compile --group docs
+	@rm -f .venv-docs/.tools-* && touch $@

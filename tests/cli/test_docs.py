@@ -48,7 +48,7 @@ def test_every_status_is_written_down():
 
 
 def test_the_exit_codes_are_those_of_the_code():
-    rows = re.findall(r"^\| (\d+) \|", PAGE, re.MULTILINE)
+    rows = re.findall(r"^\| (\d+) \|", PAGE.partition("## Exit codes")[2], re.MULTILINE)
 
     assert [int(code) for code in rows] == sorted(ExitCode)
 

@@ -1,0 +1,117 @@
+# The manual as a site. `make docs` builds it into build/site.
+site_name: Fusee
+site_description: Durable execution for Python
+site_dir: build/site
+strict: true
+use_directory_urls: false  # so that the pages also open without a web server
+hooks: [docs/site_files.py]  # makes the paths below relative to the repository
+watch: [fusee, README.md]
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false  # no web fonts: the site requests nothing from other origins
+  features: [navigation.tabs, navigation.footer, content.code.copy]
+  palette: {primary: blue grey}
+extra:
+  generator: false
+extra_css: [docs/site.css]
+
+markdown_extensions:
+  - admonition
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc: {permalink: true, toc_depth: 3}
+
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [.]
+          options:
+            docstring_style: google
+            docstring_section_style: list
+            filters: ["!^_", "!^life$"]  # `Engine.life` is for Fusee's own tests
+            inherited_members: true
+            line_length: 88
+            members_order: source
+            merge_init_into_class: true
+            separate_signature: true
+            show_if_no_docstring: true
+            show_root_full_path: false
+            show_root_heading: true
+            show_signature_annotations: true
+            show_source: false
+            signature_crossrefs: true
+
+# Pages about a part of the repository, which the site holds because the manual links to them.
+not_in_nav: |
+  /ansible/
+  /bench/
+  /cluster/
+  /sim/
+  /tests/
+  /tla/
+
+nav:
+  - Start:
+      - Overview and quickstart: README.md
+      - docs/platforms.md
+      - Examples:
+          - examples/shop/README.md
+          - examples/flask_expenses/README.md
+          - examples/django_signup/README.md
+          - examples/agent/README.md
+      - docs/roadmap.md
+  - Write workflows:
+      - docs/workflows.md
+      - docs/step-functions.md
+      - docs/values.md
+      - docs/errors.md
+      - docs/search.md
+      - docs/sync.md
+      - docs/agents.md
+  - Test: docs/testing.md
+  - Deploy:
+      - docs/operating.md
+      - docs/cluster.md
+      - docs/deployment.md
+      - docs/containers.md
+  - Operate:
+      - docs/troubleshooting.md
+      - docs/monitoring.md
+      - docs/tracing.md
+  - Reference:
+      - Python API:
+          - docs/api/engine.md
+          - docs/api/workflows.md
+          - docs/api/errors.md
+          - docs/api/testing.md
+      - docs/cli.md
+      - docs/configuration.md
+      - docs/metrics.md
+      - docs/compatibility.md
+      - docs/performance.md
+  - Internals:
+      - ARCHITECTURE.md
+      - docs/internals/words.md
+      - docs/internals/runtime.md
+      - docs/internals/short-path.md
+      - docs/internals/loop.md
+      - docs/internals/payloads.md
+      - docs/internals/failures.md
+      - docs/internals/journal.md
+      - docs/internals/log.md
+      - docs/internals/store.md
+      - docs/internals/replication.md
+      - docs/internals/node.md
+      - docs/internals/operators.md
+      - docs/internals/simulator.md
+      - docs/internals/scenarios.md
+      - CONTRIBUTING.md

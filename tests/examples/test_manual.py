@@ -1,0 +1,161 @@
+"""The Python examples of the manual work, and its API reference is complete.
+
+Each `python` block of the README and of `docs/*.md` is run as a script, in a folder that holds the
+README's quickstart as `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and
+an indented block follow, that block is its expected output.
+
+A block that cannot run alone has `<!-- fragment -->` on the line above it. A fragment must compile,
+and the attributes that it uses on `fusee`, `ctx` and `engine` must exist.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import subprocess
+import sys
+import textwrap
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+import fusee
+import fusee.testing
+from tests.support.children import ROOT, environment
+
+BLOCK = re.compile(
+    r"^(?P<fragment><!-- fragment -->\n)?```python\n(?P<code>(?s:.*?))^```\n"
+    r"(?:\nIt prints:\n\n(?P<output>(?:    .*\n)+))?",
+    re.MULTILINE,
+)
+KNOWN_VARIABLES = {"fusee": fusee, "ctx": fusee.Context, "engine": fusee.Engine}
+
+VISIT_WEB_APPLICATION = """
+import asyncio
+from starlette.requests import Request
+
+async def visit():
+    request = Request({"type": "http", "app": app, "path_params": {"order_id": "order-1"}})
+    async with app.router.lifespan_context(app):
+        for endpoint in (place, place, approve, charged, place):
+            reply = await endpoint(request)
+            print(reply.status_code, reply.body.decode())
+
+asyncio.run(visit())
+"""
+
+
+@dataclass(frozen=True)
+class Example:
+    page: str
+    line: int
+    code: str
+    is_fragment: bool
+    output: str | None
+
+    def __str__(self) -> str:
+        return f"{self.page}:{self.line}"
+
+
+def find_examples(page: str, text: str) -> list[Example]:
+    return [
+        Example(
+            page,
+            text.count("\n", 0, block.start("code")),
+            block["code"],
+            bool(block["fragment"]),
+            block["output"] and textwrap.dedent(block["output"]),
+        )
+        for block in BLOCK.finditer(text)
+    ]
+
+
+PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
+EXAMPLES = [example for page in PAGES for example in find_examples(page.name, page.read_text())]
+SCRIPTS = [example for example in EXAMPLES if not example.is_fragment]
+FRAGMENTS = [example for example in EXAMPLES if example.is_fragment]
+
+
+def run_script(folder: Path, code: str) -> str:
+    """Run the code beside the quickstart, whose sleep is cut short, and return its output."""
+    for name, text in [("shop.py", SCRIPTS[0].code), ("script.py", code)]:
+        (folder / name).write_text(text.replace('ctx.sleep("10m"', 'ctx.sleep("10ms"'))
+    done = subprocess.run(
+        [sys.executable, "script.py"],
+        cwd=folder,
+        env=environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+def unknown_attributes(fragment: str) -> list[str]:
+    """Compile a fragment as the body of an async function, and return what Fusee lacks of it."""
+    tree = ast.parse("async def fragment():\n" + textwrap.indent(fragment, "    "))
+    compile(tree, "fragment", "exec")
+    return [
+        ast.unparse(node)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Attribute)
+        and isinstance(node.value, ast.Name)
+        and node.value.id in KNOWN_VARIABLES
+        and not hasattr(KNOWN_VARIABLES[node.value.id], node.attr)
+    ]
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("example", SCRIPTS, ids=str)
+def test_a_script_runs_and_prints_what_its_page_says(tmp_path: Path, example: Example) -> None:
+    output = run_script(tmp_path, example.code)
+
+    assert example.output in (None, output)
+
+
+@pytest.mark.parametrize("example", FRAGMENTS, ids=str)
+def test_a_fragment_compiles_and_uses_names_that_exist(example: Example) -> None:
+    assert unknown_attributes(example.code) == []
+
+
+def test_no_python_block_escapes_these_tests() -> None:
+    fences = sum(page.read_text().count("```py") for page in PAGES)
+
+    assert fences == len(EXAMPLES)
+
+
+def test_markers_and_expected_output_are_read() -> None:
+    text = "<!-- fragment -->\n```python\na\n```\n\n```python\nb\n```\n\nIt prints:\n\n    c\n"
+
+    assert find_examples("page.md", text) == [
+        Example("page.md", 2, "a\n", is_fragment=True, output=None),
+        Example("page.md", 6, "b\n", is_fragment=False, output="c\n"),
+    ]
+
+
+def test_a_broken_fragment_is_noticed() -> None:
+    assert unknown_attributes("return await ctx.slep(ctx.now())\n") == ["ctx.slep"]
+    with pytest.raises(SyntaxError):
+        unknown_attributes("await ctx.sleep(\n")
+
+
+@pytest.mark.real
+def test_the_web_application_serves_an_order(tmp_path: Path) -> None:
+    (application,) = [example for example in SCRIPTS if example.page == "operating.md"]
+
+    assert run_script(tmp_path, application.code + VISIT_WEB_APPLICATION).splitlines() == [
+        '202 {"order":"order-1"}',
+        '202 {"order":"order-1"}',
+        '200 {"approved":true}',
+        '200 {"charge":"ch_order-1/1/2_19.80"}',
+        '409 {"error":"this order is done"}',
+    ]
+
+
+def test_the_api_reference_lists_every_public_name_once() -> None:
+    pages = "".join(page.read_text() for page in ROOT.glob("docs/api/*.md"))
+    public = [f"{one.__name__}.{name}" for one in (fusee, fusee.testing) for name in one.__all__]
+
+    assert sorted(re.findall(r"^::: (\S+)$", pages, re.MULTILINE)) == sorted(public)
