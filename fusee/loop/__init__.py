@@ -1,1 +1,18 @@
-"""The deterministic event loop that workflow code runs on."""
+"""The deterministic event loop that workflow code runs on.
+
+Every run has its own loop, on which a replay sees the same time, task names and order of wake-ups
+as the first execution. See docs/internals/loop.md.
+
+    workflow_loop                       the loop: turns, callbacks, timers, tasks and errors
+    host, handles, tasks, timer_names   its interface to the engine, and the objects it returns
+    current_loop                        makes a run's loop the running one, inside another loop
+    illegal                             rejects sockets, threads, processes and signals
+    evict                               unwinds a run that leaves memory
+    asyncgens, anonymous, loose         close abandoned async generators at repeatable points
+    ordered, ordered_set                give asyncio's sets a fixed order
+    semantics                           selects the version of asyncio that a run sees
+    task_group, locks, as_completed     the parts of asyncio that differ between those versions
+    wait_for, gather                    the behaviour of Python 3.12, for runs on 3.11
+    anyio_support                       patches anyio's cancel scopes and threads
+    backports, install                  put all of these in place, for runs only
+"""

@@ -1,11 +1,12 @@
-"""Tell whether the code has a name for an async generator, and whether it can still reach it.
+"""Decide whether an async generator is anonymous, and whether the code can still reach it.
 
-A generator is *anonymous* if nothing but the iteration itself refers to it when it is first
-iterated: `async for x in pages()`, a comprehension over `pages()`, or `anext(pages())`. A run
-closes such a generator at the end of the turn in which the code lets go of it.
+A generator is *anonymous* if only the iteration itself refers to it when it is first iterated:
+`async for x in pages()`, a comprehension over `pages()`, or `anext(pages())`. A run closes such a
+generator at the end of the turn in which the code drops it.
 
-The rule rests on references, not on the instructions of the caller. It decides where a generator's
-`finally` lies in the journal, so `check_anonymous` tries each form when an engine opens.
+The rule uses reference counts, not the caller's bytecode. It decides where the operations of a
+generator's `finally` appear in the journal, so `check_anonymous` tests each form when an engine
+opens.
 """
 
 from __future__ import annotations
@@ -55,7 +56,8 @@ def find_referrer(target: object, ignored: Iterable[object]) -> object | None:
     level: tuple[object, ...] = (target,)
     levels: list[object] = []  # Keeps the ids in `seen` from being reused.
     while level:
-        # A tuple is passed on as it is. A list would be copied, and the copy found as a referrer.
+        # `*level` passes a tuple unchanged. It would copy a list, and the scan would then find the
+        # copy as a referrer.
         seen.add(id(level))
         levels.append(level)
         level = tuple(
@@ -65,7 +67,7 @@ def find_referrer(target: object, ignored: Iterable[object]) -> object | None:
         )
         seen.update(map(id, level))
         for referrer in level:
-            # Not isinstance: that asks the object, and a proxy may answer with an error.
+            # `isinstance` would read the object's `__class__`, which may raise on a proxy.
             if issubclass(type(referrer), _ROOTS):
                 return referrer
     return None
@@ -83,7 +85,7 @@ def check_anonymous() -> None:
 
 
 def _is_anonymous_in(form: Form) -> bool:
-    """Return what `is_anonymous` says of the `_empty()` generator of a form."""
+    """Run a form, and return the result of `is_anonymous` for its `_empty()` generator."""
     answers: list[bool] = []
 
     def first_iterated(agen: Any) -> None:

@@ -1,4 +1,4 @@
-"""`asyncio.as_completed` in a run, as the run's version of asyncio does it.
+"""`asyncio.as_completed` for runs, with the behaviour of the run's version of asyncio.
 
 3.11, 3.12    the tasks and the timeout start when the first item is taken
 from 3.13     they start at the call

@@ -1,22 +1,23 @@
-"""Async generators of a run: held until they are finished, never left to the collector.
+"""Close a run's async generators at repeatable points, instead of at garbage collection.
 
-Plain asyncio closes an abandoned generator when it is collected, and a generator in a cycle (an
-exception's traceback is enough) is collected at any time, on any thread. That would run `finally`
-bodies at another place in every replay. A run's loop therefore keeps a strong reference to each
-generator from its first iteration on, drops the finished ones now and then, and closes the rest
-at places that are the same in every replay:
+Plain asyncio closes an abandoned generator when it is collected. A generator in a reference cycle
+(an exception's traceback is enough) may be collected at any time and on any thread, so its
+`finally` would run at a different point in every replay. A run's loop therefore keeps a strong
+reference to each generator from its first iteration on. It prunes finished generators periodically,
+and closes the others at fixed points:
 
-    async for page in pages(): break     at the end of the turn in which the loop is left
-    stream = pages()                     when the run's code has ended
-    any                                  without a sound at eviction
+    async for page in pages(): break     at the end of the turn in which the code leaves the loop
+    stream = pages()                     when the workflow function has ended
+    any generator                        at eviction, without recording or logging anything
 
-The first are *loose*: the code has no name for them (fusee.loop.anonymous; fusee.loop.loose for
-older runs). The reference count alone cannot say when any generator is dropped: a variable lives as
-long as a traceback that leads through its function, and that ends at any time.
+Generators of the first kind are *loose*: the code has no name for them. `fusee.loop.anonymous`
+detects them, and `fusee.loop.loose` does so for older runs. For other generators the reference
+count cannot show when the code has dropped them, because a variable lives as long as any traceback
+through its function, and that time differs on replay.
 
-The hooks of `sys` are the thread's, and the host's loop has set its own. `AsyncgenHooks`
-adds one test in front of them. The finaliser stays the host's: of a run's generators only finished
-ones are ever collected, and those have no finaliser call.
+Python's async generator hooks are per thread, and the host's loop has already set its own.
+`AsyncgenHooks` wraps the `firstiter` hook and leaves the finalizer alone: a run's generators are
+collected only after they have finished, and Python calls no finalizer for those.
 """
 
 from __future__ import annotations
@@ -43,10 +44,10 @@ if TYPE_CHECKING:
 
 _PRUNE_FIRST = 16
 _CODE: Any = (Awaitable, AsyncIterator, Iterator)
-"""What `await` and `async for` take, and what awaitables are made of."""
+"""The types that `await` and `async for` accept, and the iterators inside awaitables."""
 
 CLOSING: ContextVar[bool] = ContextVar("closing")
-"""Set for what runs because the loop closes a generator: no other code can await that."""
+"""True in code that runs because the loop closes a generator. No other code can await it."""
 
 
 class AsyncGens:
@@ -57,20 +58,20 @@ class AsyncGens:
     def __init__(self, *, is_legacy: bool) -> None:
         self.is_legacy = is_legacy
         self._holders: dict[int, ref[Any]] = {}
-        """For each loose one by id: the code that iterates over it, or at first its task."""
+        """For each loose generator, by id: the code that iterates over it, initially its task."""
         self._all: dict[AsyncGeneratorType[Any, Any], Context] = {}
-        """Each with the context in which its code has begun, in which it also ends."""
+        """Each generator, with the context of its first iteration. It is closed in that context."""
         self._prune_at = _PRUNE_FIRST
         self._left: list[AsyncGeneratorType[Any, Any]] = []
-        """Those that are to be closed, the next one last."""
+        """The generators to close, in reverse order."""
         self.loose: list[AsyncGeneratorType[Any, Any]] = []
-        """Those that only an `async for` refers to. Always the same list."""
+        """The generators that only their iteration refers to. The loop shares this list."""
 
     def __len__(self) -> int:
         return len(self._all)
 
     def add(self, agen: AsyncGeneratorType[Any, Any], loose_in: WorkflowTask[Any] | None) -> None:
-        """Hold a generator that is about to be iterated. `loose_in` is the task of a loose one."""
+        """Keep a generator that is about to be iterated. `loose_in` is its task, if it is loose."""
         if len(self._all) >= self._prune_at:
             self._all = {agen: self._all[agen] for agen in self.unfinished()}
             self.loose[:] = [agen for agen in self.loose if agen.ag_frame is not None]
@@ -82,11 +83,11 @@ class AsyncGens:
             self._holders[id(agen)] = ref(loose_in)
 
     def unfinished(self) -> list[AsyncGeneratorType[Any, Any]]:
-        """Return those that still have a frame to unwind, oldest first."""
+        """Return the generators that still have a frame to unwind, oldest first."""
         return [agen for agen in self._all if agen.ag_frame is not None]
 
     def take(self) -> list[AsyncGeneratorType[Any, Any]]:
-        """Return the unfinished ones, newest first as nesting unwinds, and forget all."""
+        """Remove all generators and return the unfinished ones, newest first."""
         taken = self.unfinished()
         taken.reverse()
         self._all.clear()
@@ -96,7 +97,7 @@ class AsyncGens:
         return taken
 
     def find_dropped(self) -> None:
-        """Let those be closed whose `async for` was left."""
+        """Queue for closing the loose generators that the code no longer iterates over."""
         in_use: list[AsyncGeneratorType[Any, Any]] = []
         for agen in self.loose:
             if getrefcount(agen) == _refs_if_dropped():
@@ -114,12 +115,12 @@ class AsyncGens:
                     self._holders[id(agen)] = ref(referrer)
                     in_use.append(agen)
                     continue
-                # Else the code has kept a way to go on with it, so it stays open like a named one.
+                # Otherwise the code can still resume it, so it stays open like a named generator.
             del self._holders[id(agen)]
         self.loose[:] = in_use
 
     def _is_iterated(self, agen: AsyncGeneratorType[Any, Any]) -> bool:
-        """Whether a suspended frame in one of the likely places refers to a loose generator."""
+        """Return whether a suspended frame refers to a loose generator, without a heap scan."""
         holder = self._holders[id(agen)]()
         if _refers_to(holder, agen):
             return True
@@ -130,7 +131,7 @@ class AsyncGens:
         return False
 
     def find_left(self, code: Iterable[Any]) -> None:
-        """Let those be closed that neither this code iterates over nor another one of them."""
+        """Queue for closing the generators that neither `code` nor another generator uses."""
         agens = [agen for agen in self.unfinished() if not agen.ag_running]
         if agens:
             used = _used_by(code)
@@ -139,7 +140,7 @@ class AsyncGens:
             self._left = [agen for agen in agens if id(agen) not in inner] or agens
 
     def take_next(self) -> tuple[AsyncGeneratorType[Any, Any], Context] | None:
-        """Return the next one to close and its context, and forget it; None when there is none."""
+        """Remove and return the next generator to close, with its context, or return None."""
         while self._left:
             agen = self._left.pop()
             if agen.ag_frame is not None and not agen.ag_running:
@@ -149,7 +150,7 @@ class AsyncGens:
 
 @cache
 def _refs_if_dropped() -> int:
-    """Return the count, in `find_dropped`, of what nothing but the two collections refers to."""
+    """Return the reference count that `find_dropped` sees if only `_all` and `loose` remain."""
     counts: list[int] = []
     loose = [object()]
     others = dict.fromkeys(loose)
@@ -164,13 +165,13 @@ def _refers_to(holder: object, target: object) -> bool:
 
 
 def _used_by(code: Iterable[Any]) -> dict[int, Any]:
-    """Return what suspended code waits for or iterates over, by id: its frames refer to it."""
+    """Return the objects that suspended code awaits or iterates over, by id."""
     todo = list(code)
     used: dict[int, Any] = {}
     while todo:
         referents: list[Any] = get_referents(todo.pop())
         for inner in referents:
-            # Not isinstance: that asks the object, and a proxy may answer by an error.
+            # `isinstance` would read the object's `__class__`, which may raise on a proxy.
             if id(inner) not in used and issubclass(type(inner), _CODE):
                 used[id(inner)] = inner
                 todo.append(inner)
@@ -178,10 +179,10 @@ def _used_by(code: Iterable[Any]) -> dict[int, Any]:
 
 
 class AsyncgenHooks:
-    """Sends generators first iterated on a run's loop to that loop, everything else onwards.
+    """Registers a run's generators with its loop, and passes all others to the previous hook.
 
-    The hooks belong to the thread. asyncio sets its own whenever a loop begins to run, so
-    the engine makes sure of ours before a batch of turns: one look, seldom more.
+    The hooks are per thread, and asyncio sets its own whenever a loop starts to run. The engine
+    therefore calls `ensure` before each batch of turns, which usually costs one comparison.
     """
 
     __slots__ = ("_ours", "_previous")
@@ -193,10 +194,10 @@ class AsyncgenHooks:
         self._ours = self._first_iterated
 
     def ensure(self) -> None:
-        """Put the hooks in place unless they are.
+        """Install the hook unless it is already installed.
 
-        Those of another engine on this thread serve as well. Over each other they would send
-        whatever is nobody's round in a circle.
+        The hook of another engine on this thread also counts. If two engines wrapped each other's
+        hooks, a generator outside any run would be passed between them forever.
         """
         current = sys.get_asyncgen_hooks()
         if current.firstiter is self._ours:
@@ -206,7 +207,7 @@ class AsyncgenHooks:
             sys.set_asyncgen_hooks(firstiter=self._ours, finalizer=current.finalizer)
 
     def restore(self) -> None:
-        """Take the hooks away if nobody has put others over them."""
+        """Restore the previous hooks, unless other code has replaced ours in the meantime."""
         previous = self._previous
         if previous is not None and sys.get_asyncgen_hooks().firstiter is self._ours:
             sys.set_asyncgen_hooks(firstiter=previous.firstiter, finalizer=previous.finalizer)
@@ -222,7 +223,7 @@ class AsyncgenHooks:
                 count = getrefcount(agen)
                 is_loose = is_anonymous(agen, count)
             task = current_task()
-            # Tasks of other kinds are not known to the run, which could not close what they leave.
+            # The run tracks only its own tasks, so it cannot close what other tasks abandon.
             gens.add(agen, task if is_loose and type(task) is WorkflowTask else None)
         elif self._previous is not None and self._previous.firstiter is not None:
             self._previous.firstiter(agen)

@@ -1,8 +1,9 @@
-"""Replace functions and methods of asyncio within runs, and leave them as they are elsewhere.
+"""Replace functions and methods of asyncio within runs, and leave them unchanged elsewhere.
 
-A loop has no say in what `wait_for` or `gather` do between its calls, so the function itself
-has to choose. Users hold it by many names (`from asyncio import wait_for`), hence its code
-is exchanged, not a module's attribute.
+An event loop cannot control what `wait_for` or `gather` do between their calls to it, so the
+function itself must choose the implementation. Users import these functions by name (`from asyncio
+import wait_for`), so this module replaces the function's code object instead of the module's
+attribute.
 """
 
 from __future__ import annotations
@@ -21,10 +22,11 @@ if TYPE_CHECKING:
 
 
 def exchange(name: str, entry: Callable[..., Any], in_runs: Callable[..., Any]) -> None:
-    """Let `asyncio.tasks.<name>` be `in_runs` within runs; once or many times.
+    """Make `asyncio.tasks.<name>` call `in_runs` within runs. Later calls do nothing.
 
-    `entry` has the parameters of the function and runs with the globals of `asyncio.tasks`:
-    it calls `_fusee_<name>()`, which returns the function that serves, with what it got.
+    `entry` has the parameters of the original function and runs with the globals of
+    `asyncio.tasks`. It must call `_fusee_<name>()`, which returns the implementation to use, and
+    pass its arguments to that implementation.
     """
     choice = f"_fusee_{name}"
     if hasattr(asyncio.tasks, choice):
@@ -44,14 +46,14 @@ def exchange(name: str, entry: Callable[..., Any], in_runs: Callable[..., Any]) 
 
 
 def exchange_method(cls: type, name: str, in_runs: Callable[..., Awaitable[Any]]) -> None:
-    """Let an async method be `in_runs` within runs. It gets the run's loop before the instance."""
+    """Make an async method call `in_runs(loop, self, ...)` within runs."""
     plain = getattr(cls, name)
 
     @wraps(plain)
     async def method(*args: Any) -> Any:
         loop = _get_running_loop()
         call = in_runs(loop, *args) if isinstance(loop, WorkflowLoop) else plain(*args)
-        del args  # An error among them would refer to this frame through its traceback.
+        del args  # An exception among them would form a cycle with this frame.
         return await call
 
     setattr(cls, name, method)

@@ -1,18 +1,19 @@
-"""Taking a run out of memory: every task unwinds by `Evicted`, and nothing of it is heard.
+"""Remove a run from memory by raising `Evicted` in each of its tasks.
 
-Closing the coroutines would be simpler and is wrong: GeneratorExit forbids to await, so any
-`async with` complains, and order and place are the collector's. Instead every pending task is
-woken by an exception that no handler of user code names, and the loop turns until all have ended.
+Closing the coroutines would not work: code may not await after GeneratorExit, so `async with`
+blocks would fail, and the garbage collector would choose the order and the thread. Instead, every
+pending task is woken with an exception that user code does not normally catch, and the loop runs
+until all tasks have ended. One round has two parts:
 
-    round   leaf futures, youngest task first  -> Evicted
-            ready callbacks                    -> until none, or too many
+    1. Set `Evicted` on the future that each task awaits (its *leaf*), youngest task first.
+    2. Run callbacks until none is ready, or until a limit is reached.
 
-Usually there is one round. A `finally` that awaits takes another. A task that still lives after
-ROUNDS_MAX rounds swallows BaseException; it is reported and kept, since collecting it would throw
-GeneratorExit into it at a random place.
+One round is usually enough, and a `finally` that awaits needs another. A task that survives
+`ROUNDS_MAX` rounds is swallowing BaseException. It is reported and kept alive, because collecting
+it would throw GeneratorExit into it at an unpredictable time.
 
-Two things keep CancelledError out of user code meanwhile: `cancel` of the run's tasks and futures
-does nothing, and all leaves of a round are set before the first callback runs.
+User code never sees CancelledError during eviction: `cancel` does nothing on the run's tasks and
+futures, and all leaves of a round are set before the first callback runs.
 """
 
 from __future__ import annotations
@@ -34,21 +35,21 @@ if TYPE_CHECKING:
 
 ROUNDS_MAX = 100
 EVICTED_CALLS_MAX = 1_000
-"""Calls on ctx that raise Evicted before they are parked instead, to get out of an endless loop."""
+"""After this many calls on `ctx`, the code counts as an endless loop and is suspended instead."""
 EVICTED_CALLS_AGAIN = 10
-"""And in each callback after that: a run that swallows everything costs milliseconds."""
+"""The limit for each later callback. It keeps the eviction of such code down to milliseconds."""
 CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
 
 
 class Evicted(BaseException):
-    """The run leaves memory. Not an Exception: only `finally` and `except BaseException` see it."""
+    """Raised in a run that leaves memory. Only `finally` and `except BaseException` see it."""
 
 
 def leak(loop: WorkflowLoop) -> None:
-    """Keep the tasks that refused to unwind alive, also while the interpreter ends.
+    """Keep tasks that refused to unwind alive, even during interpreter shutdown.
 
-    That would close their coroutines, and one that swallows everything never comes back from it.
+    Shutdown would close their coroutines, and would hang on one that swallows every exception.
     """
     import ctypes
 
@@ -66,11 +67,11 @@ def unwind(loop: WorkflowLoop) -> list[WorkflowTask[Any]]:
         agens = [agen for agen in loop.run_asyncgens.take() if not agen.ag_running]
         if not agens:
             break
-        # Made directly: the loop starts no tasks for user code any more.
+        # `create_task` refuses new tasks during eviction, so construct these directly.
         loop.tasks.extend(WorkflowTask(_throw(agen), loop, "asyncgen") for agen in agens)
         _rounds(loop)
     loop.tasks[:] = [task for task in loop.tasks if not _ended_quietly(task)]
-    # A task that waits for one that refuses is not to blame.
+    # Do not report a task that only waits for another task.
     return [task for task in loop.tasks if not isinstance(_leaf(task), asyncio.Task)]
 
 
@@ -104,7 +105,7 @@ def _evict_leaves(pending: Iterable[WorkflowTask[Any]]) -> None:
 
 
 def _run(loop: WorkflowLoop, limit: int) -> bool:
-    """Run at most `limit` callbacks, dropping their errors; tell whether none is left."""
+    """Run at most `limit` callbacks, ignoring their errors. Return whether the queue is empty."""
     ready = loop.ready
     with RunningLoop(loop):
         for _ in range(limit):
@@ -113,13 +114,14 @@ def _run(loop: WorkflowLoop, limit: int) -> bool:
             handle = ready.popleft()
             if handle.callback is None:
                 continue
-            # Only here: the way to an await may lead through any number of calls.
+            # Refill the allowance only between callbacks, because the code may make any number of
+            # calls before it reaches an await.
             loop.patience = max(loop.patience, EVICTED_CALLS_AGAIN)
             try:
                 handle.context.run(handle.callback, *handle.args)
             except KeyboardInterrupt:
                 raise
-            except BaseException as error:  # The run is mute, but not the process (T-10).
+            except BaseException as error:  # Drop the run's errors, but not a process exit (T-10).
                 if isinstance(error, SystemExit) and came_by_signal(error):
                     raise
     return not ready
@@ -132,8 +134,9 @@ def _finish_if_not_started(task: WorkflowTask[Any]) -> None:
         return
     if inspect.getcoroutinestate(coro) == inspect.CORO_CREATED:
         coro.close()
-        # Task forbids set_exception so that nobody completes a task but its coroutine, which is
-        # closed here. Its first step is still queued and finds the task done.
+        # `Task.set_exception` always raises, because only the coroutine may complete a task. The
+        # coroutine is closed now, so use the method of `Future`. The task's first step is still
+        # queued, and will find the task done.
         set_exception(task, Evicted())
 
 
@@ -142,7 +145,7 @@ async def _throw(agen: AsyncGeneratorType[Any, Any]) -> None:
 
 
 def _ended_quietly(task: WorkflowTask[Any]) -> bool:
-    """Tell whether a task has ended, and mark its exception as seen."""
+    """Return whether a task has ended, and mark its exception as retrieved."""
     if not task.done():
         return False
     error = None if task.cancelled() else task.exception()
@@ -152,10 +155,10 @@ def _ended_quietly(task: WorkflowTask[Any]) -> bool:
 
 
 def _free_frames(error: BaseException) -> None:
-    """Cut an error and what it names as its cause from the frames it passed.
+    """Clear the tracebacks of an error and of all errors chained to it.
 
-    A frame refers to its tasks and a task's error to the frame: without this an evicted run would
-    stay in memory, which it was to leave, until the collector comes.
+    Frames refer to tasks, and a task's error refers to the frames. These cycles would keep an
+    evicted run in memory until the next garbage collection.
     """
     todo, seen = [error], {id(error)}
     while todo:

@@ -1,8 +1,8 @@
-"""`asyncio.gather` of 3.12 for runs on 3.11.
+"""The `asyncio.gather` of Python 3.12, for runs on 3.11.
 
-Over futures that are done already, 3.11 asks the loop to call it back, and 3.12 takes their
-outcome at once. So what waits for the gathering goes on a callback later on 3.11, its next
-operation comes behind others', and a run could not move from 3.11 to 3.12.
+For futures that are already done, 3.11 schedules a callback, while 3.12 reads their outcomes at
+once. On 3.11 the caller would therefore resume one callback later, its next operation could get a
+different position, and the run could not be replayed on 3.12.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from fusee.loop.backports import exchange
 
 
 def install_gather() -> None:
-    """Give `asyncio.gather` the meaning of 3.12 within runs; once or many times."""
+    """Make `asyncio.gather` behave as on Python 3.12 within runs. Later calls do nothing."""
     if sys.version_info < (3, 12):
         exchange("gather", _entry, _gather)
 
@@ -40,7 +40,7 @@ def _gather(*awaitables: Any, return_exceptions: bool) -> Any:
         empty: asyncio.Future[list[Any]] = loop.create_future()
         empty.set_result([])
         return empty
-    # Looked up here: `install_ordered_set` puts a class that knows its place there.
+    # Look the class up on each call, because `install_ordered_set` replaces it.
     outer: Any = getattr(asyncio.tasks, "_GatheringFuture")(children, loop=loop)  # noqa: B009
     left = len(futures)
 
@@ -49,11 +49,11 @@ def _gather(*awaitables: Any, return_exceptions: bool) -> Any:
         left -= 1
         if outer.done():
             if not future.cancelled():
-                future.exception()  # Nobody else will look at it.
+                future.exception()  # Mark the exception as retrieved.
         elif not return_exceptions and (error := _error_of(future)) is not None:
             outer.set_exception(error)
         elif left == 0 and outer._cancel_requested:
-            # Its own `cancel` came to every child, and they have ended since.
+            # `outer.cancel()` cancelled every child, and all of them have now ended.
             outer.set_exception(future._make_cancelled_error())
         elif left == 0:
             outer.set_result([_outcome_of(child) for child in children])

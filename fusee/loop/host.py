@@ -1,8 +1,8 @@
-"""What a WorkflowLoop asks of the engine that turns it: the time, and durable timers.
+"""The services that a `WorkflowLoop` needs from the engine: the time, and durable timers.
 
-The loop has no clock and no selector. Time stands still within a turn and is the time that the
-journal gives to that turn; a timer is an operation of the run with a position, so it survives the
-process. The simulator's world implements the same protocol with virtual time.
+The loop has no clock and no selector. The time is constant within a turn and comes from the
+journal. A timer is an operation of the run with its own position, so it survives a crash. The
+simulator implements the same protocol with virtual time.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class LoopHost(Protocol):
-    """The engine as one loop sees it."""
+    """The engine's interface to one loop."""
 
     def now_us(self) -> int:
         """Return the time of the current turn, in microseconds since the epoch."""
@@ -26,7 +26,7 @@ class LoopHost(Protocol):
         """Start a durable timer and return its position in the run.
 
         `fire` is called at most once, at the turn that delivers the timer, before
-        `run_until_idle`. `name` is for people and the same on every Python version.
+        `run_until_idle`. `name` is a label, and must be the same on every Python version.
         """
         ...
 
@@ -36,18 +36,18 @@ class LoopHost(Protocol):
 
 
 class Gone:
-    """The host of a loop whose run has left memory: code that refused to unwind may still ask."""
+    """The host of an evicted run's loop. Code that refused to unwind may still call it."""
 
     def now_us(self) -> int:
-        """Time stands still."""
+        """Return a constant time."""
         return 0
 
     def start_timer(self, due_us: int, fire: Callable[[], None], name: str) -> int:
-        """No timer is ever armed again."""
+        """Raise `Evicted`, because the run can start no more timers."""
         raise Evicted
 
     def cancel_timer(self, position: int) -> None:
-        """There is none."""
+        """Do nothing."""
 
 
 GONE = Gone()

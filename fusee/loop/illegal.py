@@ -1,7 +1,8 @@
-"""What workflow code may not ask of its event loop, and how it is told.
+"""Reject the event loop calls that workflow code may not make.
 
-Sockets, threads, processes and signals are different in every replay. There is no fall-through to
-the host's loop: each such call raises IllegalInWorkflow and names the user's line.
+Sockets, threads, processes and signals would behave differently in every replay, so these calls are
+never passed to the host's loop. Each raises `IllegalInWorkflow`, which names the line of user code
+that made the call.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ _NOT_YOURS = "the run's loop belongs to the engine"
 
 
 def user_line() -> str:
-    """Return "file.py:41" of the innermost frame that is the user's, "" if there is none.
+    """Return the innermost location in user code as "file.py:41", or "" if there is none.
 
-    Installed packages are passed over in favour of the application that called them, unless
-    everything is installed.
+    Frames of installed packages are skipped in favour of the application that called them. If the
+    application is installed too, the innermost installed frame is used.
     """
     installed = ""
     frame: FrameType | None = sys._getframe(1)
@@ -67,10 +68,10 @@ _executor: Any = _refusal("an executor", _NOT_YOURS)
 
 
 class IllegalCalls(asyncio.AbstractEventLoop):
-    """An event loop on which everything that reaches outside the run is refused."""
+    """An event loop that rejects every call that would reach outside the run."""
 
     def refuse_call(self, what: str, remedy: str) -> NoReturn:
-        """Refuse a call of this loop, saying what it was and what to do instead."""
+        """Raise `IllegalInWorkflow` with a description of the call and what to do instead."""
         refuse(what, remedy)
 
     run_in_executor: Any = _thread

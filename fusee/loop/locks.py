@@ -1,4 +1,4 @@
-"""Waiting for a semaphore or a condition in a run, as the run's version of asyncio does it.
+"""`Semaphore.acquire` and `Condition.wait`, with the behaviour of the run's version of asyncio.
 
 Python 3.13 changed which other waiters wake up, and so the order of their next operations:
 
@@ -34,7 +34,7 @@ async def acquire_semaphore(loop: WorkflowLoop, semaphore: Any) -> bool:
     except CancelledError:
         had_permit = permit.done() and not permit.cancelled()
         if had_permit:
-            semaphore._value += 1  # It was granted in the same turn, and is not used.
+            semaphore._value += 1  # Return the permit that was granted in the same turn.
         raise
     finally:
         if loop.semantics.asyncio_version >= (3, 13):

@@ -1,4 +1,4 @@
-"""Tell whether an async generator of a run below format level 3 is *loose*.
+"""Decide whether an async generator of a run below format level 3 is *loose*.
 
 Such a run closes a generator as soon as its loop is left only if it is written as the statement
 `async for x in pages()`, and any other when the run ends (fusee.loop.asyncgens). The choice moves
@@ -43,7 +43,7 @@ def first_iteration(agen: object) -> tuple[int, bool]:
 
 @cache
 def loose_iteration() -> tuple[int, bool]:
-    """Return what `first_iteration` says of a loose generator."""
+    """Return the result of `first_iteration` for a loose generator."""
     references, _ = _observe(_statement)
     return references, True
 
@@ -60,7 +60,7 @@ def check_loose() -> None:
 
 
 def _observe(form: Form) -> tuple[int, bool]:
-    """Run a form, and return what `first_iteration` says of its `_empty()` generator."""
+    """Run a form, and return the result of `first_iteration` for its `_empty()` generator."""
     seen: list[tuple[int, bool]] = []
 
     def first_iterated(agen: Any) -> None:

@@ -1,15 +1,15 @@
-"""One order for `asyncio.wait` and TaskGroup, which keep their members in sets.
+"""Give a fixed order to `asyncio.wait` and `TaskGroup`, which keep their tasks in sets.
 
-Hashing tasks by number gives such a set one order, but not the order in which its members were
-added. So the modules of asyncio that build these sets get a global `set`, in front of the builtin,
-that keeps insertion order while the running loop is a run's, and is the builtin for everyone else.
+Hashing tasks by number makes the order of a set repeatable, but it is not the order of insertion.
+So the asyncio modules that build these sets get a global `set` that shadows the builtin. It returns
+an `OrderedSet` within a run, and a builtin set everywhere else.
 
-    asyncio.tasks       wait, _wait                   set(fs), set()
-                        gather                        its future has no number of its own
-    asyncio.taskgroups  TaskGroup                     set(); siblings are aborted in its order
+    asyncio.tasks       wait, _wait     set(fs), set()
+                        gather          no set, but its future needs a number to hash by
+    asyncio.taskgroups  TaskGroup       set(), whose order decides how siblings are cancelled
 
-Nothing else in asyncio's tasks, taskgroups, timeouts, queues and locks iterates over a set
-(3.11-3.15); `all_tasks` does, and its order is not promised.
+In Python 3.11 to 3.15, nothing else in asyncio's tasks, taskgroups, timeouts, queues and locks
+iterates over a set. The exception is `all_tasks`, whose order Fusee does not guarantee.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _PlainGatheringFuture: Any = getattr(asyncio.tasks, "_GatheringFuture")  # noqa:
 
 
 class _GatheringFuture(_PlainGatheringFuture):  # type: ignore[misc]
-    """What `gather` returns within a run; it may be a member of a set like any other future."""
+    """The future that `gather` returns within a run. It hashes by number like all the others."""
 
     def __init__(self, children: Any, *, loop: WorkflowLoop) -> None:
         self.run_loop = loop
@@ -53,7 +53,7 @@ class _GatheringFuture(_PlainGatheringFuture):  # type: ignore[misc]
 def _gathering_future(children: Any, *, loop: asyncio.AbstractEventLoop) -> object:
     if isinstance(loop, WorkflowLoop):
         if loop.evicting and not loop.has_patience():
-            return Parked(loop)  # Over tasks that have unwound, `gather` would never suspend.
+            return Parked(loop)  # `gather` would never suspend on tasks that have unwound.
         return _GatheringFuture(children, loop=loop)
     return _PlainGatheringFuture(children, loop=loop)
 
@@ -65,7 +65,7 @@ def _set(members: Iterable[Any] = ()) -> builtins.set[Any]:
 
 
 def install_ordered_set() -> None:
-    """Give asyncio the ordered set; once or many times."""
+    """Make asyncio use ordered sets within runs. It is safe to call this repeatedly."""
     asyncio.tasks.set = _set  # type: ignore[attr-defined]
     asyncio.taskgroups.set = _set  # type: ignore[attr-defined]
     asyncio.tasks._GatheringFuture = _gathering_future  # type: ignore[attr-defined]
@@ -86,7 +86,7 @@ class _NoTimers:
 def check_ordered_set() -> None:
     """Raise RuntimeError if this Python's asyncio does not use the ordered set any more.
 
-    Looked at once: it takes milliseconds, and the answer belongs to the Python.
+    The check runs once per process: it takes milliseconds and depends only on the interpreter.
     """
     for probe in (_probe_wait, _probe_task_group):
         seen: list[int] = []
@@ -95,15 +95,15 @@ def check_ordered_set() -> None:
         loop.run_until_idle()
         if not main.done() or seen != sorted(seen) or len(seen) != _PROBES:
             raise RuntimeError(
-                f"asyncio on this Python has no fixed order ({probe.__name__}); Fusee runs on"
-                " CPython 3.11 to 3.15"
+                f"asyncio on this Python does not keep tasks in a fixed order ({probe.__name__}),"
+                " so runs could not be replayed; use CPython 3.11 to 3.15"
             )
         main.result()
         loop.close()
 
 
 _PROBES = 32
-"""By chance they are in order once in 10**35."""
+"""The number of tasks per probe. The chance that they are in order by accident is 1 in 10**35."""
 
 
 async def _probe_wait(seen: list[int]) -> None:

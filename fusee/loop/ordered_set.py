@@ -1,9 +1,8 @@
 """A set that iterates in the order of insertion.
 
-It is a builtin set, so that everything asyncio and users ask of a set works, and a dict beside it
-that holds the order. C code that copies a set (`set(x)`, `frozenset(x)`, `plain | x`) does not ask
-for the order; what comes out then iterates by the members' hash, which for tasks and futures of a
-run is one order too.
+It subclasses the builtin set, so that all set operations work, and keeps the order in a dict. C
+code that copies a set, such as `set(x)` or `frozenset(x)`, ignores that order. The copy iterates by
+hash, which is also repeatable for the tasks and futures of a run.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ T = TypeVar("T")
 
 
 class OrderedSet(set[T]):
-    """A set with one order."""
+    """A set that remembers the order in which its members were added."""
 
     __slots__ = ("_order",)
 
@@ -79,41 +78,41 @@ class OrderedSet(set[T]):
             self.add(member)
 
     def intersection_update(self, *others: Iterable[Any]) -> None:
-        """Keep what is in all others."""
+        """Keep only the members that are in all the other sets."""
         super().intersection_update(*others)
         self._settle()
 
     def difference_update(self, *others: Iterable[Any]) -> None:
-        """Keep what is in none of the others."""
+        """Remove the members that are in any of the other sets."""
         super().difference_update(*others)
         self._settle()
 
     def symmetric_difference_update(self, other: Iterable[T], /) -> None:
-        """Keep what is in one of both."""
+        """Keep the members that are in exactly one of the two sets."""
         added = list(other)
         super().symmetric_difference_update(added)
         self._settle(added)
 
     def union(self, *others: Iterable[Any]) -> OrderedSet[Any]:
-        """Return what is in any."""
+        """Return the members that are in any of the sets."""
         result: OrderedSet[Any] = self.copy()
         result.update(*others)
         return result
 
     def intersection(self, *others: Iterable[Any]) -> OrderedSet[T]:
-        """Return what is in all."""
+        """Return the members that are in all of the sets."""
         result = self.copy()
         result.intersection_update(*others)
         return result
 
     def difference(self, *others: Iterable[Any]) -> OrderedSet[T]:
-        """Return what is in none of the others."""
+        """Return the members that are in none of the other sets."""
         result = self.copy()
         result.difference_update(*others)
         return result
 
     def symmetric_difference(self, other: Iterable[Any], /) -> OrderedSet[Any]:
-        """Return what is in one of both."""
+        """Return the members that are in exactly one of the two sets."""
         result: OrderedSet[Any] = self.copy()
         result.symmetric_difference_update(other)
         return result

@@ -1,4 +1,4 @@
-"""Which asyncio a run's code sees, whatever Python executes it.
+"""Select the version of asyncio that a run sees, independently of the running Python.
 
 asyncio's corner cases change between versions of Python, and a replay must take the same path as
 the first execution. So the start of a run decides how they behave for its whole life:

@@ -1,4 +1,4 @@
-"""Leaving an `asyncio.TaskGroup` in a run, as the run's version of asyncio does it.
+"""`TaskGroup.__aexit__` for runs, with the behaviour of the run's version of asyncio.
 
 The versions differ when an outside cancellation meets a child's error:
 

@@ -1,14 +1,15 @@
-"""Tasks and futures that hash by creation number, so that sets of them have one order.
+"""Tasks and futures that hash by creation number, so that sets of them have a repeatable order.
 
-asyncio keeps tasks in sets and hands sets to users, and a set iterates by hash, which by default
-is the address: another order in every process. Creation is part of the run and so the same in
-every replay. Equality stays identity, so equal numbers of two runs only ever collide.
+asyncio keeps tasks in sets and returns sets to users. A set iterates by hash, and the default hash
+is the object's address, which differs in every process. The order of creation is the same in every
+replay. Equality is still identity, so equal numbers in two runs are only a hash collision.
 
-    asyncio.Future  <- WorkflowFuture  <- Op (the sdk's)
+    asyncio.Future  <- WorkflowFuture  <- Op (in fusee.sdk)
     asyncio.Task    <- WorkflowTask
 
-While a run is evicted, `cancel` does nothing: its tasks unwind by `Evicted`, and a TaskGroup or a
-`finally` that cancels its siblings would turn that into CancelledError, which user code catches.
+During eviction, `cancel` does nothing. The tasks unwind with `Evicted`, and a TaskGroup or a
+`finally` that cancelled its siblings would replace that with CancelledError, which user code
+catches.
 """
 
 from __future__ import annotations
@@ -26,12 +27,12 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _future_init: Any = asyncio.Future.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
-"""Called directly: `super()` costs a tenth of the constructor on 3.11."""
+"""Called directly, because `super().__init__` would add about 0.1 µs to each future."""
 _task_init: Any = asyncio.Task.__init__  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 
 set_result: Any = asyncio.Future.set_result  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
 set_exception: Any = asyncio.Future.set_exception  # pyright: ignore[reportUnknownMemberType, reportUnknownVariableType]
-"""How we complete a task or an operation, whose own methods refuse it to the code."""
+"""The engine completes tasks and operations with these, because their own methods raise."""
 
 
 class WorkflowFuture(asyncio.Future[T]):
@@ -47,20 +48,23 @@ class WorkflowFuture(asyncio.Future[T]):
         return self.number
 
     def cancel(self, msg: Any | None = None) -> bool:
-        """Cancel the future; refused while the run is evicted."""
+        """Cancel the future. During eviction, do nothing and return False."""
         if self._loop.evicting:  # type: ignore[attr-defined]
             return False
         return super().cancel(msg)
 
 
 class Parked(WorkflowFuture[Any]):
-    """Stands for the task or the gathering of code that does not unwind: only `Evicted` ends it."""
+    """Replaces a task, an operation or a `gather` in code that keeps swallowing `Evicted`.
+
+    It never completes normally, so awaiting it suspends the code. Only `Evicted` ends it.
+    """
 
     _cancel_requested = False
-    """`gather` looks at it."""
+    """`gather` reads this attribute."""
 
     def set_result(self, result: object, /) -> None:
-        """Stay pending: who awaits this must give the thread back."""
+        """Stay pending, so that the code that awaits this future is suspended."""
 
     def set_exception(self, exception: object, /) -> None:
         """Stay pending."""
@@ -70,7 +74,7 @@ class Parked(WorkflowFuture[Any]):
         return f"Task-{self.number}"
 
     def set_name(self, value: object, /) -> None:
-        """Take a name, as a task does; nobody hears of it."""
+        """Accept a name, as a task does, and ignore it."""
 
 
 class WorkflowTask(asyncio.Task[T]):
@@ -79,7 +83,7 @@ class WorkflowTask(asyncio.Task[T]):
     __slots__ = ("context", "number")
 
     _uncancelled = 0
-    """How many of the requests that asyncio counts were withdrawn without telling asyncio."""
+    """The number of withdrawn cancellation requests that asyncio still counts."""
 
     def __init__(
         self,
@@ -89,9 +93,10 @@ class WorkflowTask(asyncio.Task[T]):
         context: Context | None = None,
     ) -> None:
         number = loop.created = loop.created + 1
-        # asyncio registers every task of the process in one WeakSet while it is constructed, and
-        # never looks it up there. By number, the first tasks of 10,000 runs would share one hash
-        # and registering would take time in proportion to the runs.
+        # asyncio adds every new task to one process-wide WeakSet, and never looks it up there. If
+        # tasks already hashed by number, the first tasks of all runs would collide, and adding one
+        # would take time proportional to the number of runs. So hash by address until the
+        # constructor has returned.
         self.number = id(self) >> 4
         self.context = copy_context() if context is None else context
         super().__init__(coro, loop=loop, name=name or f"Task-{number}", context=self.context)
@@ -101,7 +106,7 @@ class WorkflowTask(asyncio.Task[T]):
         return self.number
 
     def cancel(self, msg: Any | None = None) -> bool:
-        """Request cancellation; refused while the run is evicted."""
+        """Request cancellation. During eviction, do nothing and return False."""
         if self._loop.evicting:  # type: ignore[attr-defined]
             return False
         return super().cancel(msg)

@@ -1,7 +1,7 @@
-"""Names for timers that asyncio starts.
+"""Stable names for the timers that asyncio starts.
 
-The callback says what a timer is for, but its name moves with the Python version (3.12 rewrote
-`wait_for`), and the name of an operation is compared at replay.
+A timer's callback shows its purpose, but the callback's name changes between versions of Python
+(3.12 rewrote `wait_for`). Replay compares the names of operations, so they must not change.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""`asyncio.wait_for` of 3.12 for runs on 3.11.
+"""The `asyncio.wait_for` of Python 3.12, for runs on 3.11.
 
-3.11 waits in a second task and, when a cancel meets the result, returns the result and forgets the
-cancel (python/cpython#86296). One outcome per turn does not exclude that: what the outcome wakes
-may cancel the waiting task in the same turn. The second task also starts later than 3.12 starts
-the code inline, so the operations of two `wait_for` side by side would interleave differently, and
-a run could not move from 3.11 to 3.12.
+The version in 3.11 has two problems. If a cancellation and the result arrive together, it returns
+the result and loses the cancellation (python/cpython#86296). That can happen within one turn,
+because a task that the outcome wakes may cancel the waiting task. It also runs the coroutine in a
+second task, which starts later than the inline call of 3.12. The operations of two concurrent
+`wait_for` calls would interleave differently, and the run could not be replayed on 3.12.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from fusee.loop.backports import exchange
 
 
 def install_wait_for() -> None:
-    """Give `asyncio.wait_for` the meaning of 3.12 within runs; once or many times."""
+    """Make `asyncio.wait_for` behave as on Python 3.12 within runs. Later calls do nothing."""
     if sys.version_info < (3, 12):
         exchange("wait_for", _entry, _wait_for)
 
@@ -30,7 +30,7 @@ async def _entry(fut: Any, timeout: float | None) -> Any:
 
 async def _wait_for(fut: Any, timeout: float | None) -> Any:
     if timeout is not None and timeout <= 0:
-        # Nothing of a coroutine runs when there is no time for it.
+        # If the timeout has already expired, the coroutine does not start.
         fut = asyncio.ensure_future(fut)
         if fut.done():
             return fut.result()

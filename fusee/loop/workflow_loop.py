@@ -1,16 +1,15 @@
-"""The event loop of one run. It has no clock, no selector and no thread: the engine turns it.
+"""The event loop of one run. It has no clock, selector or thread: the engine drives it.
 
-    engine, in a callback of the host's loop
-      set_result(op, outcome)     exactly one outcome becomes visible
-      loop.run_until_idle()       one turn: callbacks run first in, first out, until none is ready
-      ...the next turn
+The engine works in a callback of the *host's* loop, which is the application's own event loop:
 
-Everything that could differ between the first execution and a replay is taken away: time is the
-turn's, timers are operations of the run, hashes and task names count creations, and whatever
-reaches outside raises IllegalInWorkflow (fusee.loop.illegal).
+    set_result(op, outcome)     makes exactly one outcome visible
+    loop.run_until_idle()       runs one *turn*: callbacks run in FIFO order until none is ready
 
-Turns are the engine's hot path. So `turn` does the work of `fusee.loop.current_loop.RunningLoop`
-inline.
+The loop removes everything that could differ between the first execution and a replay. Time is
+constant within a turn, timers are recorded operations, hashes and task names come from a counter,
+and calls that reach outside the run raise `IllegalInWorkflow` (see `fusee.loop.illegal`).
+
+Turns are the engine's hot path, so `turn` inlines `fusee.loop.current_loop.RunningLoop`.
 """
 
 from __future__ import annotations
@@ -50,14 +49,14 @@ POLLS_MAX = 1_000
 _LAST_DUE_US = 253_402_300_800_000_000
 """The end of year 9999, where datetime ends. A later timer never fires, and is not recorded."""
 _NEVER_READY: deque[Ready] = deque(maxlen=0)
-"""The queue of closed loops: whatever the engine still delivers is dropped."""
+"""The queue of every closed loop. It drops all callbacks that are added to it."""
 
 
 class WorkflowLoop(IllegalCalls):
     """One run's event loop."""
 
     turns_a_run = True
-    """False where the same loop carries a whole application, in the simulator."""
+    """False in the simulator's subclass, which runs a whole application instead of a workflow."""
     semantics = CURRENT
     """An older run's loop gets other semantics before its first turn."""
     _polls: Counter[object] | None = None
@@ -67,49 +66,52 @@ class WorkflowLoop(IllegalCalls):
     def __init__(self, host: LoopHost) -> None:
         self.host = host
         self.created = 0
-        """Tasks and futures created so far; the newest one's number."""
+        """The number of tasks and futures created so far, which is also the newest one's number."""
         self.evicting = False
-        """True from the start of `evict` on: calls on ctx must go to `evicted_call` instead."""
+        """True once `evict` has started. Calls on `ctx` must then go to `evicted_call`."""
         self.has_asyncgens = False
         """Whether `run_asyncgens` exists."""
         self._loose: Sized = ()
         self._closing: WorkflowTask[None] | None = None
-        """Closes the async generators that the code has left open."""
+        """The task that is currently closing an abandoned async generator."""
         self.turning_in = 0
-        """The thread that runs a turn now, 0 between turns: a sixth of asking asyncio who runs."""
+        """The ID of the thread that is running a turn, or 0 between turns.
+
+        Reading this is about six times faster than asking asyncio for the running loop.
+        """
         self.ready: deque[Ready] = deque()
         self.tasks: list[WorkflowTask[Any]] = []
         self._tasks_prune_at = _TASKS_PRUNE_FIRST
         self.errors: list[dict[str, Any]] = []
-        """Errors nobody awaits, as asyncio describes them; `take_errors` empties it."""
+        """Unhandled errors, as asyncio's exception contexts. `take_errors` empties the list."""
         self.patience = EVICTED_CALLS_MAX
-        """Calls that are left until code that is to unwind counts as an endless loop."""
+        """How many more calls raise `Evicted` before the code counts as an endless loop."""
         self._closed = False
 
     @cached_property
     def run_asyncgens(self) -> AsyncGens:
-        """The run's unfinished async generators. Made when the first one is iterated."""
+        """The run's unfinished async generators. Created when the first one is iterated."""
         asyncgens = AsyncGens(is_legacy=self.semantics.is_legacy)
         self.has_asyncgens, self._loose = True, asyncgens.loose
         return asyncgens
 
-    # ---------------------------------------------------------------- turning
+    # ---------------------------------------------------------------- turns
 
     def run_until_idle(self) -> None:
-        """Run ready callbacks until there are none; then the host's loop is running again."""
+        """Run callbacks until none is ready, then make the host's loop the running one again."""
         host = _get_running_loop()
         if host is self:
-            raise RuntimeError("a turn inside a turn of the same run")
+            raise RuntimeError("cannot start a turn inside a turn of the same run")
         try:
             self.turn()
         finally:
             _set_running_loop(host)
 
     def turn(self) -> None:
-        """Do as `run_until_idle`, but stay the running loop.
+        """Like `run_until_idle`, but leave this loop as the running one.
 
-        For a batch of turns, whose caller restores the host's loop once: on 3.11 setting the
-        running loop asks the system for the process's number, a tenth of a turn.
+        Use it for a batch of turns, and restore the host's loop once at the end. Setting the
+        running loop costs about 0.2 µs on Python 3.11, where it calls `getpid`.
         """
         ready = self.ready
         if self._polls is not None:
@@ -126,7 +128,7 @@ class WorkflowLoop(IllegalCalls):
                     continue
                 args = handle.args
                 try:
-                    # Task wake-ups have one argument, and a plain call is cheaper than unpacking.
+                    # Task wake-ups have one argument, and not unpacking it saves about 0.1 µs.
                     if len(args) == 1:
                         handle.context.run(callback, args[0])
                     else:
@@ -143,12 +145,12 @@ class WorkflowLoop(IllegalCalls):
                 swap_current_task(self, host_task)
 
     def is_running(self) -> bool:
-        """Tell whether code of this run is being executed right now."""
+        """Return whether code of this run is executing right now."""
         return _get_running_loop() is self
 
     # ---------------------------------------------------------------- callbacks
 
-    def call_soon(  # type: ignore[override]  # a Ready is not a Handle, see handles.py
+    def call_soon(  # type: ignore[override]  # not an asyncio.Handle, see handles.py
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> Ready:
         """Queue a callback for this turn, or the next one if no turn is running."""
@@ -162,13 +164,13 @@ class WorkflowLoop(IllegalCalls):
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> Ready:
-        """Do as `call_soon` within the run; refuse anyone else."""
+        """Like `call_soon` within the run. Any other caller gets `IllegalInWorkflow`."""
         if _get_running_loop() is not self:
             refuse("call_soon_threadsafe from outside the run")
         return self.call_soon(callback, *args, context=context)
 
     def limit_polling(self, poller: object, handle: Ready) -> None:
-        """Count a queued callback that polls, and hold it until the next turn if it polls in vain.
+        """Count a polling callback, and defer it to the next turn after `POLLS_MAX` polls.
 
         Within one turn no step ends and no time passes, so such a callback might never stop.
         """
@@ -186,7 +188,7 @@ class WorkflowLoop(IllegalCalls):
         *args: Any,
         context: Context | None = None,
     ) -> Timer:
-        """Queue a callback after `delay` seconds by a durable timer; now if not positive."""
+        """Run a callback after `delay` seconds. A positive delay starts a durable timer."""
         now_us = self.host.now_us()
         due_us = now_us if delay <= 0 else now_us + self._microseconds(delay)
         return self._start_timer(due_us, callback, args, context)
@@ -198,7 +200,7 @@ class WorkflowLoop(IllegalCalls):
         *args: Any,
         context: Context | None = None,
     ) -> Timer:
-        """Queue a callback at `when` of `time()` by a durable timer; at once if that has passed."""
+        """Run a callback when `time()` reaches `when`. A future time starts a durable timer."""
         due_us, now_us = self._microseconds(when), self.host.now_us()
         if due_us <= now_us and when > now_us / 1e6 and not self.semantics.is_legacy:
             # Rounding must not make it due now: a callback that compares `time()` with `when` and
@@ -232,7 +234,7 @@ class WorkflowLoop(IllegalCalls):
         return timer
 
     def drop_timer(self, position: int) -> None:
-        """Take a cancelled timer out of the run; an evicted run keeps its timers."""
+        """Remove a cancelled timer from the run. An evicted run keeps its timers."""
         if not self.evicting and not self._closed:
             self.host.cancel_timer(position)
 
@@ -254,16 +256,17 @@ class WorkflowLoop(IllegalCalls):
         context: Context | None = None,
         eager_start: bool | None = None,
     ) -> WorkflowTask[T]:
-        """Start a task, which the run keeps alive until it is done, whatever the caller does."""
+        """Start a task. The run keeps it alive until it is done, even if the caller drops it."""
         if eager_start:
             refuse("an eager task", "the order of operations would depend on the Python version")
         if self.evicting:
             coro.close()
             if self._closed:
-                raise RuntimeError("a task for a run that has ended")
+                raise RuntimeError("cannot create a task: the run has ended")
             return cast("WorkflowTask[T]", self.evicted_call())
         task = WorkflowTask(coro, self, None if name is None else str(name), context)
         tasks = self.tasks
+        # Prune when the list has doubled. A done callback would add about 0.45 µs to each task.
         if len(tasks) >= self._tasks_prune_at:
             tasks[:] = [other for other in tasks if not other.done()]
             self._tasks_prune_at = max(_TASKS_PRUNE_FIRST, 2 * len(tasks))
@@ -275,30 +278,30 @@ class WorkflowLoop(IllegalCalls):
 
     # ---------------------------------------------------------------- errors
 
-    get_debug: Any = bool  # Every future asks, so it is no Python function.
+    get_debug: Any = bool  # A builtin, because every new future calls it.
     """Return False: debug mode would slow each future down and change no order."""
 
     def get_exception_handler(self) -> None:
-        """Return None: errors go to the engine by `take_errors`."""
+        """Return None: the engine collects errors with `take_errors`."""
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
-        """Do as `call_exception_handler`."""
+        """Pass the error to `call_exception_handler`."""
         self.call_exception_handler(context)
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Keep an error nobody awaits, such as of a dropped task, for the engine to log."""
+        """Keep an unhandled error, such as that of a dropped task, for the engine to log."""
         if not self.evicting and not self._closed and len(self.errors) < _ERRORS_MAX:
             self.errors.append(context)
 
     def take_errors(self) -> list[dict[str, Any]]:
-        """Return the errors since the last call, as asyncio describes them, and forget them."""
+        """Remove and return the unhandled errors, as asyncio's exception contexts."""
         errors, self.errors = self.errors, []
         return errors
 
     def forget_done(self) -> None:
-        """Drop tasks that are done; an error of theirs that nobody awaited is told now.
+        """Drop finished tasks, and report any exception of theirs that was never retrieved.
 
-        Left to the collector it would be told at any time, or never.
+        asyncio would report it at garbage collection, which may happen at any time or never.
         """
         tasks = self.tasks.copy()
         self.tasks.clear()
@@ -310,16 +313,16 @@ class WorkflowLoop(IllegalCalls):
                 self.call_exception_handler({"message": message, "exception": task.exception()})
 
     def _is_exit(self, error: SystemExit) -> bool:
-        """Tell whether the process is to end, and not just the code that raised this."""
+        """Return whether a SystemExit must end the process, not only the code that raised it."""
         return not self.turns_a_run or came_by_signal(error)
 
     def _callback_failed(self, callback: Callable[..., object], error: BaseException) -> None:
         if any(getattr(task, "_exception", None) is error for task in self.tasks):
-            return  # Out of a task, which keeps it for those who await it.
+            return  # A task raised it, and keeps it for the code that awaits the task.
         message = f"Exception in callback {repr_of(callback)}"
         self.call_exception_handler({"message": message, "exception": error})
 
-    # ---------------------------------------------------------------- the end
+    # ---------------------------------------------------------------- closing
 
     async def shutdown_asyncgens(self) -> None:
         """Close the run's unfinished async generators, the newest first."""
@@ -327,7 +330,7 @@ class WorkflowLoop(IllegalCalls):
             await self._close_asyncgen(agen)
 
     def closes_asyncgens(self) -> bool:
-        """Close those that code has left which has ended; tell whether it is still at that."""
+        """Close the generators that finished code left open. Return whether one is pending."""
         while self._closing is None:
             self.run_asyncgens.find_left(task.get_coro() for task in self.tasks if not task.done())
             if not self._close_next():
@@ -336,17 +339,17 @@ class WorkflowLoop(IllegalCalls):
         return True
 
     def _closes_dropped(self) -> bool:
-        """Begin to close those whose `async for` was left; tell whether there are any."""
+        """Start to close the generators whose `async for` was left. Return whether any exist."""
         if self._closing is not None or not self.turns_a_run:
             return False
         self.run_asyncgens.find_dropped()
         return self._close_next()
 
     def _close_next(self, _closed: object = None) -> bool:
-        """Begin to close the next async generator; tell whether there is one.
+        """Start to close the next async generator. Return whether there is one.
 
-        It may have a `finally` with effects, which are the run's like all else that it does. So
-        each has a task, and these follow one another.
+        Its `finally` may call operations, which are recorded like any others. So each generator is
+        closed in its own task, and these tasks run one after the other.
         """
         self._closing = None
         following = None if self.evicting else self.run_asyncgens.take_next()
@@ -373,12 +376,12 @@ class WorkflowLoop(IllegalCalls):
     def evict(self) -> list[str]:
         """Unwind every task without running compensations; return the names of those that refuse.
 
-        Afterwards the loop is closed: what still completes one of its futures does nothing.
+        Afterwards the loop is closed, and completing one of its futures has no effect.
         """
         if self._closed:
             return []
         if _get_running_loop() is self:
-            raise RuntimeError("a run is evicted between its turns")
+            raise RuntimeError("cannot evict a run during a turn, only between its turns")
         self.evicting = True
         # Usually the code has returned and left nothing behind.
         refused = unwind(self) if self.tasks or self.ready or self.has_asyncgens else []
@@ -393,32 +396,32 @@ class WorkflowLoop(IllegalCalls):
         return [task.get_name() for task in refused]
 
     def evicted_call(self) -> WorkflowFuture[Any]:
-        """Do what every call on ctx must do while `evicting`: raise Evicted.
+        """Handle a call on `ctx` during eviction, normally by raising `Evicted`.
 
-        Code that catches it and calls again for ever gets a future that never completes instead.
-        The call must then succeed without an effect, so that the code comes to an await.
+        Code that keeps catching it and calling again gets a future that never completes instead.
+        The caller must then succeed without any effect, so that the code reaches an await.
         """
         if self.has_patience():
             raise Evicted
         return Parked(self)
 
     def has_patience(self) -> bool:
-        """Count a call of code that is to unwind; False from too many on, until it is suspended."""
+        """Count a call during eviction. Return False once this callback has made too many."""
         self.patience -= 1
         return self.patience > 0
 
     def close(self) -> None:
-        """End the run's loop after its last turn; tasks that are left unwind as in `evict`."""
+        """Close the loop after its last turn. Remaining tasks unwind as in `evict`."""
         if not self._closed:
             self.forget_done()
         self.evict()
 
     def is_closed(self) -> bool:
-        """Tell whether the run has ended or was evicted."""
+        """Return whether the run has ended or was evicted."""
         return self._closed
 
 
 def in_workflow_code() -> bool:
-    """Tell whether the caller is code of a run, which may not ask for what a replay lacks."""
+    """Return whether the caller is workflow code, which must be deterministic."""
     loop = _get_running_loop()
     return isinstance(loop, WorkflowLoop) and loop.turns_a_run
