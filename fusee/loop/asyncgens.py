@@ -53,7 +53,7 @@ CLOSING: ContextVar[bool] = ContextVar("closing")
 class AsyncGens:
     """The unfinished async generators of one run, in order of first iteration."""
 
-    __slots__ = ("_all", "_holders", "_left", "_prune_at", "is_legacy", "loose")
+    __slots__ = ("_all", "_holders", "_prune_at", "_to_close", "is_legacy", "loose")
 
     def __init__(self, *, is_legacy: bool) -> None:
         self.is_legacy = is_legacy
@@ -62,7 +62,7 @@ class AsyncGens:
         self._all: dict[AsyncGeneratorType[Any, Any], Context] = {}
         """Each generator, with the context of its first iteration. It is closed in that context."""
         self._prune_at = _PRUNE_FIRST
-        self._left: list[AsyncGeneratorType[Any, Any]] = []
+        self._to_close: list[AsyncGeneratorType[Any, Any]] = []
         """The generators to close, in reverse order."""
         self.loose: list[AsyncGeneratorType[Any, Any]] = []
         """The generators that only their iteration refers to. The loop shares this list."""
@@ -91,17 +91,17 @@ class AsyncGens:
         taken = self.unfinished()
         taken.reverse()
         self._all.clear()
-        self._left.clear()
+        self._to_close.clear()
         self.loose.clear()
         self._holders.clear()
         return taken
 
-    def find_dropped(self) -> None:
+    def queue_dropped(self) -> None:
         """Queue for closing the loose generators that the code no longer iterates over."""
         in_use: list[AsyncGeneratorType[Any, Any]] = []
         for agen in self.loose:
             if getrefcount(agen) == _refs_if_dropped():
-                self._left.append(agen)
+                self._to_close.append(agen)
             elif agen.ag_frame is None:
                 pass
             elif self.is_legacy or agen.ag_running or self._is_iterated(agen):
@@ -110,7 +110,7 @@ class AsyncGens:
             else:
                 referrer = find_referrer(agen, ignored=(self._all, self.loose))
                 if referrer is None:
-                    self._left.append(agen)  # Only frames that have ended refer to it.
+                    self._to_close.append(agen)  # Only frames that have ended refer to it.
                 elif isinstance(referrer, FRAME_OWNERS) and _refers_to(referrer, agen):
                     self._holders[id(agen)] = ref(referrer)
                     in_use.append(agen)
@@ -130,19 +130,19 @@ class AsyncGens:
                 return True
         return False
 
-    def find_left(self, code: Iterable[Any]) -> None:
+    def queue_unused(self, code: Iterable[Any]) -> None:
         """Queue for closing the generators that neither `code` nor another generator uses."""
         agens = [agen for agen in self.unfinished() if not agen.ag_running]
         if agens:
             used = _used_by(code)
             agens = [agen for agen in agens if id(agen) not in used]
             inner = _used_by(agens)
-            self._left = [agen for agen in agens if id(agen) not in inner] or agens
+            self._to_close = [agen for agen in agens if id(agen) not in inner] or agens
 
     def take_next(self) -> tuple[AsyncGeneratorType[Any, Any], Context] | None:
         """Remove and return the next generator to close, with its context, or return None."""
-        while self._left:
-            agen = self._left.pop()
+        while self._to_close:
+            agen = self._to_close.pop()
             if agen.ag_frame is not None and not agen.ag_running:
                 return agen, self._all.pop(agen)
         return None
@@ -150,7 +150,7 @@ class AsyncGens:
 
 @cache
 def _refs_if_dropped() -> int:
-    """Return the reference count that `find_dropped` sees if only `_all` and `loose` remain."""
+    """Return the reference count that `queue_dropped` sees if only `_all` and `loose` remain."""
     counts: list[int] = []
     loose = [object()]
     others = dict.fromkeys(loose)

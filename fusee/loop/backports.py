@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
 
-def exchange(name: str, entry: Callable[..., Any], in_runs: Callable[..., Any]) -> None:
+def replace_function(name: str, entry: Callable[..., Any], in_runs: Callable[..., Any]) -> None:
     """Make `asyncio.tasks.<name>` call `in_runs` within runs. Later calls do nothing.
 
     `entry` has the parameters of the original function and runs with the globals of
@@ -45,7 +45,7 @@ def exchange(name: str, entry: Callable[..., Any], in_runs: Callable[..., Any]) 
     function.__code__ = code.replace(co_name=name, co_qualname=name)
 
 
-def exchange_method(cls: type, name: str, in_runs: Callable[..., Awaitable[Any]]) -> None:
+def replace_method(cls: type, name: str, in_runs: Callable[..., Awaitable[Any]]) -> None:
     """Make an async method call `in_runs(loop, self, ...)` within runs."""
     plain = getattr(cls, name)
 

@@ -62,20 +62,20 @@ def unwind(loop: WorkflowLoop) -> list[WorkflowTask[Any]]:
     """Unwind all tasks and async generators of a run; return the tasks that refuse."""
     for task in loop.tasks:
         _finish_if_not_started(task)
-    _rounds(loop)
+    _run_rounds(loop)
     for _ in range(ROUNDS_MAX):
         agens = [agen for agen in loop.run_asyncgens.take() if not agen.ag_running]
         if not agens:
             break
         # `create_task` refuses new tasks during eviction, so construct these directly.
         loop.tasks.extend(WorkflowTask(_throw(agen), loop, "asyncgen") for agen in agens)
-        _rounds(loop)
-    loop.tasks[:] = [task for task in loop.tasks if not _ended_quietly(task)]
+        _run_rounds(loop)
+    loop.tasks[:] = [task for task in loop.tasks if not _retire_if_done(task)]
     # Do not report a task that only waits for another task.
     return [task for task in loop.tasks if not isinstance(_leaf(task), asyncio.Task)]
 
 
-def _rounds(loop: WorkflowLoop) -> None:
+def _run_rounds(loop: WorkflowLoop) -> None:
     floods = 0
     for _ in range(ROUNDS_MAX):
         pending = [task for task in reversed(loop.tasks) if not task.done()]
@@ -116,7 +116,7 @@ def _run(loop: WorkflowLoop, limit: int) -> bool:
                 continue
             # Refill the allowance only between callbacks, because the code may make any number of
             # calls before it reaches an await.
-            loop.patience = max(loop.patience, EVICTED_CALLS_AGAIN)
+            loop.evicted_calls_left = max(loop.evicted_calls_left, EVICTED_CALLS_AGAIN)
             try:
                 handle.context.run(handle.callback, *handle.args)
             except KeyboardInterrupt:
@@ -144,7 +144,7 @@ async def _throw(agen: AsyncGeneratorType[Any, Any]) -> None:
     await agen.athrow(Evicted())
 
 
-def _ended_quietly(task: WorkflowTask[Any]) -> bool:
+def _retire_if_done(task: WorkflowTask[Any]) -> bool:
     """Return whether a task has ended, and mark its exception as retrieved."""
     if not task.done():
         return False

@@ -12,13 +12,13 @@ import asyncio.tasks
 import sys
 from typing import Any
 
-from fusee.loop.backports import exchange
+from fusee.loop.backports import replace_function
 
 
 def install_gather() -> None:
     """Make `asyncio.gather` behave as on Python 3.12 within runs. Later calls do nothing."""
     if sys.version_info < (3, 12):
-        exchange("gather", _entry, _gather)
+        replace_function("gather", _entry, _gather)
 
 
 def _entry(*futs: Any, return_exceptions: bool = False) -> Any:

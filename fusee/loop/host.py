@@ -35,7 +35,7 @@ class LoopHost(Protocol):
         ...
 
 
-class Gone:
+class DetachedHost:
     """The host of an evicted run's loop. Code that refused to unwind may still call it."""
 
     def now_us(self) -> int:
@@ -50,4 +50,4 @@ class Gone:
         """Do nothing."""
 
 
-GONE = Gone()
+GONE = DetachedHost()

@@ -63,7 +63,7 @@ _resolver: Any = _refusal("name resolution")
 _subprocess: Any = _refusal("a subprocess")
 _pipe: Any = _refusal("pipe I/O")
 _signal: Any = _refusal("a signal handler")
-_turning: Any = _refusal("turning the loop", _NOT_YOURS)
+_run_control: Any = _refusal("turning the loop", _NOT_YOURS)
 _executor: Any = _refusal("an executor", _NOT_YOURS)
 
 
@@ -109,9 +109,9 @@ class IllegalCalls(asyncio.AbstractEventLoop):
     add_signal_handler: Any = _signal
     remove_signal_handler: Any = _signal
 
-    run_forever: Any = _turning
-    run_until_complete: Any = _turning
-    stop: Any = _turning
+    run_forever: Any = _run_control
+    run_until_complete: Any = _run_control
+    stop: Any = _run_control
     set_task_factory: Any = _refusal("a task factory", _NOT_YOURS)
     set_exception_handler: Any = _refusal("an exception handler", _NOT_YOURS)
     set_default_executor: Any = _executor

@@ -11,7 +11,7 @@ from typing import Any
 
 from fusee.loop.anyio_support import install_anyio_support
 from fusee.loop.as_completed import AsCompleted
-from fusee.loop.backports import exchange, exchange_method
+from fusee.loop.backports import replace_function, replace_method
 from fusee.loop.gather import install_gather
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set
@@ -25,10 +25,10 @@ def install_run_semantics() -> None:
     install_ordered_set()
     install_wait_for()
     install_gather()
-    exchange("as_completed", _as_completed_entry, AsCompleted)
-    exchange_method(asyncio.TaskGroup, "__aexit__", exit_group)
-    exchange_method(asyncio.Semaphore, "acquire", acquire_semaphore)
-    exchange_method(asyncio.Condition, "wait", wait_for_condition)
+    replace_function("as_completed", _as_completed_entry, AsCompleted)
+    replace_method(asyncio.TaskGroup, "__aexit__", exit_group)
+    replace_method(asyncio.Semaphore, "acquire", acquire_semaphore)
+    replace_method(asyncio.Condition, "wait", wait_for_condition)
     install_anyio_support()
 
 

@@ -23,7 +23,7 @@ from asyncio import _get_running_loop
 from typing import TYPE_CHECKING, Any
 
 from fusee.loop.ordered_set import OrderedSet
-from fusee.loop.tasks import Parked
+from fusee.loop.tasks import SuspendedFuture
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
@@ -52,8 +52,8 @@ class _GatheringFuture(_PlainGatheringFuture):  # type: ignore[misc]
 
 def _gathering_future(children: Any, *, loop: asyncio.AbstractEventLoop) -> object:
     if isinstance(loop, WorkflowLoop):
-        if loop.evicting and not loop.has_patience():
-            return Parked(loop)  # `gather` would never suspend on tasks that have unwound.
+        if loop.evicting and not loop.count_evicted_call():
+            return SuspendedFuture(loop)  # `gather` would never suspend on tasks that have unwound.
         return _GatheringFuture(children, loop=loop)
     return _PlainGatheringFuture(children, loop=loop)
 

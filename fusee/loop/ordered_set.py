@@ -68,7 +68,7 @@ class OrderedSet(set[T]):
 
     # ---------------------------------------------------------------- other sets
 
-    def _settle(self, added: Iterable[T] = ()) -> None:
+    def _sync_order(self, added: Iterable[T] = ()) -> None:
         """Bring the order in line with the members: old ones first, then those added."""
         self._order = {member: None for member in chain(self._order, added) if member in self}
 
@@ -80,18 +80,18 @@ class OrderedSet(set[T]):
     def intersection_update(self, *others: Iterable[Any]) -> None:
         """Keep only the members that are in all the other sets."""
         super().intersection_update(*others)
-        self._settle()
+        self._sync_order()
 
     def difference_update(self, *others: Iterable[Any]) -> None:
         """Remove the members that are in any of the other sets."""
         super().difference_update(*others)
-        self._settle()
+        self._sync_order()
 
     def symmetric_difference_update(self, other: Iterable[T], /) -> None:
         """Keep the members that are in exactly one of the two sets."""
         added = list(other)
         super().symmetric_difference_update(added)
-        self._settle(added)
+        self._sync_order(added)
 
     def union(self, *others: Iterable[Any]) -> OrderedSet[Any]:
         """Return the members that are in any of the sets."""

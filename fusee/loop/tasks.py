@@ -54,7 +54,7 @@ class WorkflowFuture(asyncio.Future[T]):
         return super().cancel(msg)
 
 
-class Parked(WorkflowFuture[Any]):
+class SuspendedFuture(WorkflowFuture[Any]):
     """Replaces a task, an operation or a `gather` in code that keeps swallowing `Evicted`.
 
     It never completes normally, so awaiting it suspends the code. Only `Evicted` ends it.

@@ -14,13 +14,13 @@ import asyncio.tasks
 import sys
 from typing import Any
 
-from fusee.loop.backports import exchange
+from fusee.loop.backports import replace_function
 
 
 def install_wait_for() -> None:
     """Make `asyncio.wait_for` behave as on Python 3.12 within runs. Later calls do nothing."""
     if sys.version_info < (3, 12):
-        exchange("wait_for", _entry, _wait_for)
+        replace_function("wait_for", _entry, _wait_for)
 
 
 async def _entry(fut: Any, timeout: float | None) -> Any:

@@ -29,7 +29,7 @@ from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
 from fusee.loop.handles import Ready, Timer
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.semantics import CURRENT
-from fusee.loop.tasks import Parked, WorkflowFuture, WorkflowTask
+from fusee.loop.tasks import SuspendedFuture, WorkflowFuture, WorkflowTask
 from fusee.loop.timer_names import timer_name
 from fusee.record.failure.recorded import repr_of
 
@@ -84,7 +84,7 @@ class WorkflowLoop(IllegalCalls):
         self._tasks_prune_at = _TASKS_PRUNE_FIRST
         self.errors: list[dict[str, Any]] = []
         """Unhandled errors, as asyncio's exception contexts. `take_errors` empties the list."""
-        self.patience = EVICTED_CALLS_MAX
+        self.evicted_calls_left = EVICTED_CALLS_MAX
         """How many more calls raise `Evicted` before the code counts as an endless loop."""
         self._closed = False
 
@@ -121,7 +121,7 @@ class WorkflowLoop(IllegalCalls):
         host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
         self.turning_in = get_ident()
         try:
-            while ready or (self._loose and self._closes_dropped()):
+            while ready or (self._loose and self._close_dropped()):
                 handle = ready.popleft()
                 callback = handle.callback
                 if callback is None:
@@ -332,17 +332,19 @@ class WorkflowLoop(IllegalCalls):
     def closes_asyncgens(self) -> bool:
         """Close the generators that finished code left open. Return whether one is pending."""
         while self._closing is None:
-            self.run_asyncgens.find_left(task.get_coro() for task in self.tasks if not task.done())
+            self.run_asyncgens.queue_unused(
+                task.get_coro() for task in self.tasks if not task.done()
+            )
             if not self._close_next():
                 return False
             self.turn()
         return True
 
-    def _closes_dropped(self) -> bool:
+    def _close_dropped(self) -> bool:
         """Start to close the generators whose `async for` was left. Return whether any exist."""
         if self._closing is not None or not self.turns_a_run:
             return False
-        self.run_asyncgens.find_dropped()
+        self.run_asyncgens.queue_dropped()
         return self._close_next()
 
     def _close_next(self, _closed: object = None) -> bool:
@@ -401,14 +403,14 @@ class WorkflowLoop(IllegalCalls):
         Code that keeps catching it and calling again gets a future that never completes instead.
         The caller must then succeed without any effect, so that the code reaches an await.
         """
-        if self.has_patience():
+        if self.count_evicted_call():
             raise Evicted
-        return Parked(self)
+        return SuspendedFuture(self)
 
-    def has_patience(self) -> bool:
+    def count_evicted_call(self) -> bool:
         """Count a call during eviction. Return False once this callback has made too many."""
-        self.patience -= 1
-        return self.patience > 0
+        self.evicted_calls_left -= 1
+        return self.evicted_calls_left > 0
 
     def close(self) -> None:
         """Close the loop after its last turn. Remaining tasks unwind as in `evict`."""
