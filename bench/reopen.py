@@ -33,7 +33,7 @@ from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.runtime.backends.standalone import Assembly, Wake, assemble_on
-from fusee.runtime.service_list import RunStoreService
+from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.sdk.registry import Registry
 from fusee.store.location import FileLocation
 

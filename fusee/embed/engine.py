@@ -35,13 +35,12 @@ from fusee.embed.sync import SyncEngine
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.runtime.backends.standalone import (
-    Assemble,
     OpenParameters,
     assemble_directory,
     assemble_memory,
 )
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
-from fusee.runtime.lifecycle import Runtime
+from fusee.runtime.lifecycle import Assemble, Runtime
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration

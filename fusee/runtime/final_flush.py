@@ -10,7 +10,7 @@ from fusee.base.errors import EngineStopped, NotPrimary
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
-    from fusee.runtime.backends.engine_node import EngineNode
+    from fusee.runtime.backends.interface import EngineNode
 
 FLUSH_S_MIN = 0.5
 """Closing waits half the drain for the disk, but at least so long; then the disk hangs."""

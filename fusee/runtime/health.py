@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.engine.roles import Roles
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
+    from fusee.runtime.backends.interface import Controller
     from fusee.runtime.backends.standalone import OpenParameters
     from fusee.runtime.lifecycle import Runtime
     from fusee.vr.status import NodeStatus
@@ -60,23 +60,23 @@ class HealthMonitor:
         life = self._life()
         if life is None or not life.was_opened:
             return vitals
-        assembly, member = life.assembly, life.member
-        status = assembly.status()
+        backend, controller = life.assembly, life.member
+        status = backend.status()
         return replace(
             vitals,
             stage=Stage.CLOSING if life.core.closing else Stage.OPEN,
             stopped=_why_stopped(life, status),
             status=status,
             measurements=life.measurements,
-            leads=member is None or member.roles.leads,
-            has_quorum=assembly.node.may_act_until_ns > self._clock.monotonic_ns(),
-            lag_ms=0.0 if member is None or status is None else self._lag_ms(status, member.roles),
+            leads=controller.leads,
+            has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),
+            lag_ms=0.0 if status is None else self._lag_ms(status, controller),
         )
 
-    def _lag_ms(self, status: NodeStatus, roles: Roles) -> float | None:
+    def _lag_ms(self, status: NodeStatus, controller: Controller) -> float | None:
         committed_op = status.commit_op if status.is_leading else status.told_op
         # Who leads has made all there is.
-        taken_op = status.commit_op if roles.leads else roles.folded_op
+        taken_op = status.commit_op if controller.leads else controller.folded_op
         return self._trail.look(taken_op, committed_op, self._clock.monotonic_ns())
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING
@@ -18,19 +19,17 @@ from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
 from fusee.engine.ops.step import keep_arrived
-from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.run_state import RunState
 from fusee.executor.attempt import tell_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
-from fusee.io.host.wakeup import wake_loop
+from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.journal.machine import JournalLimits
 from fusee.loop.illegal import refuse
 from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
-from fusee.runtime.backends.standalone import Assemble, Assembly
 from fusee.runtime.final_flush import flush_rest
 from fusee.runtime.flush_coalescer import FlushCoalescer
 from fusee.runtime.loader import Loader
@@ -42,18 +41,19 @@ from fusee.sdk.run_log import emit
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
+    from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
     from fusee.io.host.environment import Environment
-    from fusee.runtime.backends.roles import RoleController
-    from fusee.runtime.backends.standalone import Membership
+    from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.service import Service
     from fusee.runtime.store_sync.feeder import StoreFeeder
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
-RUNS_BACK_MAX = 50
-"""How many runs of the store one iteration brings back, when the engine has been opened."""
+
+Assemble = Callable[["Clock", Wake], "Backend | Awaitable[Backend]"]
+"""Opens the backend of an engine, given its clock and a way to reach its event loop."""
 
 
 class Runtime:
@@ -67,7 +67,8 @@ class Runtime:
     pump: Pump
     housekeeping: TickScheduler
     runner: StepRunner
-    assembly: Assembly
+    assembly: Backend
+    member: Controller
 
     def __init__(
         self,
@@ -87,8 +88,6 @@ class Runtime:
         self.has_admin = has_admin
         self.stopped: BaseException | None = None
         self._assemble = assemble
-        self.member: RoleController | None = None
-        """The engine's part in its group; None where nobody else can lead."""
         self.filing: StoreFeeder | None = None
         self.services: list[Service] = []
         """Those that have started, in that order."""
@@ -106,7 +105,7 @@ class Runtime:
         install_run_semantics()
         check_ordered_set()
         assembled = self._assemble(self.surroundings.clock, self.wake_loop)
-        self.assembly = assembled if isinstance(assembled, Assembly) else await assembled
+        self.assembly = await assembled if isinstance(assembled, Awaitable) else assembled
         release = self.assembly.release
         try:
             for report in self.assembly.reports:
@@ -116,9 +115,7 @@ class Runtime:
             for service in services_of(self):
                 service.start()
                 self.services.append(service)
-            self.assembly.begin(self.note_space, self._on_store_news, self.pump.run_after)
-            if self.member is None:
-                self._go_on()
+            self.assembly.start(self)
             self.pump.wake()
         except BaseException:
             release()  # `__aexit__` does not run when `__aenter__` fails.
@@ -135,14 +132,8 @@ class Runtime:
             service.start()
             self.services.append(service)
 
-    def _go_on(self) -> None:
-        """Let the open runs go on; a member's do when it leads."""
-        waking = self.core.waking = TakeoverReplay(self.core, None)
-        self.core.parking.begin()
-        waking.go_on()
-
     def _wire(self) -> None:
-        assembly, loop, surroundings = self.assembly, self.loop, self.surroundings
+        backend, loop, surroundings = self.assembly, self.loop, self.surroundings
         threads = surroundings.make_threads(self.config.sync_threads, self.wake_loop)
         self._threads = threads
         self.runner = StepRunner(
@@ -153,11 +144,11 @@ class Runtime:
             sync_steps=self.config.sync_threads,
             process_steps=self.config.step_processes,
             on_interrupt=self._interrupted,
-            on_bug=assembly.node.stop,
+            on_bug=backend.node.stop,
         )
         self.core = Core(
-            assembly.node,
-            table=assembly.table,
+            backend.node,
+            table=backend.table,
             steps=self.runner,
             load_program=Loader(
                 self.registry, lambda: self.core, surroundings.entropy, surroundings.python
@@ -167,58 +158,46 @@ class Runtime:
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
         self.runner.bind(self.core)
-        membership = assembly.membership
-        self.here = self.client = LocalDispatcher(
-            self.core,
-            loop,
-            self.check_usable if membership is None else self._check_leads,
-            LOGGER.warning,
-            assembly.node.stop,
-            surroundings.entropy,
-            None if membership is None else membership.log.confirm,
-            python=surroundings.python,
-        )
         self._wire_pump()
-        if membership is not None:
-            self._join(membership)
+        self.member = backend.create_controller(self)
+        self.here, self.client = self.member.local, self.member.router
 
-    def _join(self, membership: Membership) -> None:
-        """Follow the group, and let calls travel to whoever leads it."""
-        # Loaded here: an engine that is alone need not pay for it.
-        from fusee.runtime.backends.roles import RoleController
-
-        self.member = RoleController(
-            self.here,
-            membership,
-            self.registry,
+    def create_dispatcher(
+        self,
+        check_usable: Callable[[], None],
+        confirm: Callable[[Callable[[bool], object]], None] | None = None,
+    ) -> LocalDispatcher:
+        """Return a dispatcher for this engine's core; `LocalDispatcher` explains the arguments."""
+        return LocalDispatcher(
+            self.core,
             self.loop,
-            self.runner,
-            clock=self.surroundings.clock,
-            accepts_unknown_workflows=self.config.accept_unknown_workflows,
-            check_usable=self.check_usable,
-            wake=self.pump.wake,
+            check_usable,
+            LOGGER.warning,
+            self.assembly.node.stop,
+            self.surroundings.entropy,
+            confirm,
+            python=self.surroundings.python,
         )
-        self.client = self.member.client
 
     def _wire_pump(self) -> None:
-        assembly, surroundings = self.assembly, self.surroundings
+        backend, surroundings = self.assembly, self.surroundings
         self.pump = Pump(
             self.loop,
             self.core,
-            assembly.node,
+            backend.node,
             steps_in_flight=self.runner.in_flight,
-            yield_gil=assembly.yield_gil,
-            gathering=None if assembly.node.is_instant else FlushCoalescer(surroundings.clock),
-            seal_delay_s=assembly.seal_delay_s,
+            yield_gil=backend.yield_gil,
+            gathering=None if backend.node.is_instant else FlushCoalescer(surroundings.clock),
+            seal_delay_s=backend.seal_delay_s,
             clock_look_s=surroundings.clock_look_s,
             turns_max=surroundings.turns_max,
             on_turned=self._turned,
         )
         self.core.wake = self.pump.wake
         self.housekeeping = TickScheduler(
-            self.loop, assembly.node, partial(self.pump.guarded, self._tick_services)
+            self.loop, backend.node, partial(self.pump.guarded, self._tick_services)
         )
-        assembly.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
+        backend.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
 
     def note_space(self, is_low: bool) -> None:
         """Refuse new runs while the disk is nearly full."""
@@ -226,15 +205,7 @@ class Runtime:
 
     def _turned(self) -> None:
         """After each iteration: resume what waited for room, and schedule the housekeeping."""
-        if self.member is None:
-            if not self.core.returning.is_over:
-                self.core.returning.look(RUNS_BACK_MAX)
-                if self.core.waking is not None:
-                    self.core.waking.go_on()
-                self.pump.wake()  # For the next runs, or for the timers that waited for the last.
-        elif self.core.draining:
-            # A backup iterates only to fold batches, and its store reads them from the same cache.
-            self.housekeeping.make_due()
+        self.member.after_iteration()
         self.housekeeping.note_activity()
         if self.runner.has_waiting:
             self.runner.start_waiting()
@@ -244,11 +215,6 @@ class Runtime:
     def _tick_services(self) -> None:
         for service in self.services:
             service.tick()
-
-    def _on_store_news(self) -> None:
-        """Another replica's store has arrived, or another replica waits for a checkpoint."""
-        self.housekeeping.make_due()
-        self.pump.wake()
 
     def check_usable(self) -> None:
         """Raise when the engine cannot take calls: closed, stopped, forked, another loop."""
@@ -264,12 +230,6 @@ class Runtime:
                 refuse("a call of an engine", "move it into ctx.step(...), or use ctx.external(id)")
             raise RuntimeError("the engine belongs to another event loop; call it there")
 
-    def _check_leads(self) -> None:
-        """Raise when the engine itself cannot answer calls."""
-        self.check_usable()
-        if self.member is not None:
-            self.member.check_leads()
-
     # ------------------------------------------------------------ stopping
 
     def _on_stop(self, stopped: Stopped) -> None:
@@ -283,7 +243,7 @@ class Runtime:
         error = EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", cause)
         error.__cause__ = cause
         LOGGER.critical("the engine has stopped and its process should end: %s", repr_of(cause))
-        self._tell_waiters(error)
+        self.member.stop(error)
         if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
 
@@ -294,15 +254,10 @@ class Runtime:
         if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
 
-    def _tell_waiters(self, error: EngineStopped) -> None:
-        self.here.stop(error)
-        if self.member is not None:
-            self.member.stop(error)
-
     def _interrupted(self, error: BaseException) -> None:
         """A step raised SystemExit or KeyboardInterrupt: drain; asyncio ends the program."""
         self.core.drain()
-        self._tell_waiters(EngineStopped(f"a step raised {error!r}; the engine is draining", error))
+        self.member.stop(EngineStopped(f"a step raised {error!r}; the engine is draining", error))
 
     # ------------------------------------------------------------ closing
 
@@ -329,12 +284,8 @@ class Runtime:
 
     async def _drain(self, drain_s: float) -> None:
         """Let running functions finish, then cut them off; write what they brought."""
-        deadline = self.loop.time() + drain_s
         try:
-            if self.member is not None:
-                # Half of the time: all runs of the group wait for this (HO-3).
-                await self.member.handover.leave(drain_s / 2)
-            await self.runner.idle(deadline - self.loop.time())
+            await self.member.drain(drain_s)
         finally:
             tell_cut_off(self.runner.running, "closing; it runs again after the next open")
             self.runner.stop()
@@ -360,4 +311,4 @@ class Runtime:
                     self.core.unload(run)
             self.core.unwind_some(len(self.core.detached))
             self.core.gate.shut_for_good()
-            self._tell_waiters(EngineStopped("the engine was closed"))
+            self.member.stop(EngineStopped("the engine was closed"))

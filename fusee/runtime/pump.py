@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sized
 
     from fusee.engine.core import Core
-    from fusee.runtime.backends.engine_node import EngineNode
+    from fusee.runtime.backends.interface import EngineNode
     from fusee.runtime.flush_coalescer import FlushCoalescer
 
 Args = TypeVarTuple("Args")

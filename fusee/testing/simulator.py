@@ -310,7 +310,9 @@ class _Idle(Watcher):
         life = process.engine.life
         if life.filing is not None:
             age_s = (process.world.now_us - START_US) / 1e6
-            life.filing.park_after_s = max(life.surroundings.park_after_s, age_s * PARK_AFTER_AGE)
+            life.filing.eviction.park_after_s = max(
+                life.surroundings.park_after_s, age_s * PARK_AFTER_AGE
+            )
         appended = life.assembly.node.appended
         if self._chance and appended != self._looked_at:
             # A replay appends nothing: what has just come back stays until something happens.

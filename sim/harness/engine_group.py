@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.checksum import NO_HASH
@@ -30,8 +31,11 @@ from fusee.engine.commit_log import (
 )
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.log.batch import build_batch
-from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Membership
+from fusee.runtime.backends.roles import Membership, RoleController
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly
 from fusee.runtime.config import EngineConfig
+from fusee.runtime.service import Service
+from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.sdk.registry import Registry
 from fusee.store.location import MemoryLocation
@@ -48,8 +52,8 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import AtomicGroup
     from fusee.log.batch import Batch
     from fusee.node.admin.handover import OnAsked
-    from fusee.runtime.backends.roles import RoleController
     from fusee.runtime.backends.standalone import Wake
+    from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")
@@ -220,7 +224,7 @@ class Seat:
     def member(self) -> RoleController:
         """The engine's part in the group."""
         member = self.engine.life.member
-        assert member is not None
+        assert isinstance(member, RoleController)
         return member
 
 
@@ -338,14 +342,8 @@ class Group:
             membership = Membership(
                 node, fold, seat.line, f"replica-{seat.slot}", seat.follow_operators
             )
-            return Assembly(
-                node,
-                fold.table,
-                SEAL_SLOW_S,
-                (),
-                stored if self.has_stores else None,
-                membership=membership,
-            )
+            store = stored if self.has_stores else None
+            return ScriptedBackend(node, fold.table, SEAL_SLOW_S, (), store, membership=membership)
 
         options.setdefault("config", EngineConfig(drain=0.0))
         seat.engine = Engine(assemble, Registry(workflows), **options)
@@ -388,3 +386,37 @@ class Group:
         self.now_us = max(self.now_us, due_us)
         life.pump.wake()
         return True
+
+
+@dataclass(kw_only=True)
+class ScriptedBackend(Assembly):
+    """A backend without a disk or a node thread, whose engine follows the scripted group."""
+
+    membership: Membership
+    controller: RoleController = field(init=False)
+
+    def create_controller(self, runtime: Runtime) -> RoleController:
+        self.controller = RoleController(runtime, self.membership)
+        return self.controller
+
+    def create_services(self, runtime: Runtime) -> list[Service]:
+        services: list[Service] = [FollowerService(runtime, self.controller)]
+        if self.stored is not None:
+            link = StoreLink(self.controller.roles.storable_op)
+            services.append(RunStoreService(runtime, self.stored, link))
+        return services
+
+    def start(self, runtime: Runtime) -> None:
+        """Resume no run: the engine does that when it becomes the primary."""
+
+
+class FollowerService(Service):
+    """Folds the committed batches of the scripted group."""
+
+    def __init__(self, runtime: Runtime, controller: RoleController) -> None:
+        self._runtime = runtime
+        self._controller = controller
+
+    def tick(self) -> None:
+        feeder = self._runtime.filing
+        self._controller.follow(is_slowed=feeder is not None and feeder.slowing.is_slowed)

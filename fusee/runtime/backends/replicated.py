@@ -13,7 +13,7 @@ follow.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -35,15 +35,17 @@ from fusee.node.history_file import HistoryFile
 from fusee.node.node_thread import NodeThread
 from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
+from fusee.runtime.admin_target import OwnerTarget
 from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.runtime.backends.roles import Membership, RoleController
 from fusee.runtime.backends.standalone import (
     SEAL_SLOW_S,
-    Assembly,
-    Membership,
     OpenParameters,
-    RunAfter,
     abandon,
+    keep_locked_if_buffered,
 )
+from fusee.runtime.service import Service
+from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.store.stores import StoreFiles
 from fusee.vr.reconfig.members import is_replaced
 from fusee.wire.hello import local_identity
@@ -60,7 +62,9 @@ if TYPE_CHECKING:
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.superblock import Superblock
+    from fusee.node.admin.request_bridge import RequestBridge
     from fusee.runtime.cluster import Cluster
+    from fusee.runtime.lifecycle import Runtime
     from fusee.runtime.store_sync.startup import OpenedStore
     from fusee.store.stores import Stores
     from fusee.vr.status import NodeStatus
@@ -80,7 +84,7 @@ async def assemble_member(
     opening: OpenParameters,
     clock: Clock,
     wake: Wake,
-) -> Assembly:
+) -> ReplicatedBackend:
     """Open the directory of a replica, join its group and take the engine's seat in it.
 
     Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, and
@@ -111,7 +115,7 @@ async def assemble_member(
             me, open_log, surroundings, wake, tls, shelf=store.shelf, history_file=history
         )
         await open_node(thread, store, me, cluster)
-        assembly = take_seat(thread, space, clock, store, cluster.me)
+        backend = take_seat(thread, space, clock, store, cluster.me)
     except BaseException as error:
         _end(thread, directory)
         abandon(directory, device)
@@ -121,8 +125,8 @@ async def assemble_member(
         if is_refused and not isinstance(error, NoPeerHasBatch):
             error.add_note(_NO_BACKUP)
         raise
-    assembly.directory, assembly.device = directory, device
-    return assembly
+    backend.directory, backend.device = directory, device
+    return backend
 
 
 async def open_node(
@@ -153,88 +157,141 @@ def take_seat(
     store.has_others = thread.has_others
     stored = store.open()
     seat = ReplicatedCommitLog(thread, thread.news, clock)
-    fold = stored.recovery
-    return ReplicatedBackend(
-        seat,
-        fold.table,
-        SEAL_SLOW_S,
-        thread.reports,
-        stored,
-        membership=Membership(
-            seat,
-            fold,
-            thread.calls,
-            name,
-            thread.handovers.listen,
-            store.is_going,
-            thread.lag_probe.measure,
-            requests=thread.requests,
-        ),
-        seat=seat,
-        thread=thread,
-        space=space,
-        store=store,
-        mark_bytes=mark_bytes,
-    )
+    return ReplicatedBackend(seat, thread, space, store, stored, name, mark_bytes)
 
 
-@dataclass(slots=True, kw_only=True)
-class ReplicatedBackend(Assembly):
-    """The parts below an engine whose node has a thread of its own, with the device and the log."""
+class ReplicatedBackend:
+    """The `Backend` of a replica. Its node has a thread of its own, which owns the log."""
 
-    seat: ReplicatedCommitLog
-    thread: NodeThread
-    space: DiskSpace
-    store: ReplicaStore
+    seal_delay_s = SEAL_SLOW_S
+    yield_gil: Callable[[], None] | None = None
+    """The node's thread gets the GIL in time without help; see `fusee.io.host.gil`."""
+    directory: Directory | None = None
+    device: Device | None = None
+    _controller: RoleController
 
-    def begin(
-        self, on_space: Callable[[bool], None], on_store: Callable[[], None], run_after: RunAfter
+    def __init__(
+        self,
+        node: ReplicatedCommitLog,
+        thread: NodeThread,
+        space: DiskSpace,
+        store: ReplicaStore,
+        stored: OpenedStore,
+        name: str,
+        mark_bytes: int,
     ) -> None:
-        """Let the node speak to the engine."""
-        self.space.listen(on_space)
-        self.store.on_new = on_store
-        self.thread.attach(partial(run_after, self.seat.hear))
+        self.node = self.seat = node
+        self.thread = thread
+        self.store = store
+        self.stored = stored
+        """The run store with which the engine opened."""
+        self.table = stored.recovery.table
+        self.reports: tuple[str, ...] = thread.reports
+        self._space = space
+        self._name = name
+        self._mark_bytes = mark_bytes
+
+    def create_controller(self, runtime: Runtime) -> RoleController:
+        """See `Backend.create_controller`."""
+        membership = Membership(
+            self.node,
+            self.stored.recovery,
+            self.thread.calls,
+            self._name,
+            self.thread.handovers.listen,
+            self.store.is_going,
+            self.thread.lag_probe.measure,
+        )
+        self._controller = RoleController(runtime, membership)
+        return self._controller
+
+    def create_services(self, runtime: Runtime) -> list[Service]:
+        """Return the services that follow the group and answer operators over the network."""
+        return [
+            ReplicaStoreService(runtime, self, self._controller),
+            RemoteRequestService(runtime, self.thread.requests),
+        ]
+
+    def start(self, runtime: Runtime) -> None:
+        """Pass the node's events to the engine. Runs resume when this replica becomes primary."""
+
+        def tick_soon() -> None:
+            runtime.housekeeping.make_due()
+            runtime.pump.wake()
+
+        self._space.listen(runtime.note_space)
+        self.store.on_new = tick_soon
+        self.thread.attach(partial(runtime.pump.run_after, self.node.hear))
+
+    def link_to(self, stored: OpenedStore) -> StoreLink:
+        """Return the callbacks that connect the feeder of a run store to the node."""
+
+        def on_mark(state: StoreState) -> None:
+            self.thread.made(stored.store_op, self.store.come_to_mark(stored.store_op, state))
+
+        return StoreLink(
+            self._controller.roles.storable_op,
+            on_mark=on_mark,
+            on_stuck=self.thread.note_stuck,
+            mark_bytes=self._mark_bytes,
+            is_mark_wanted=lambda: self.store.shelf.is_wanted,
+        )
 
     def measure(self, measurements: Measurements) -> None:
-        """Tell the node's thread, which has the log and the connections."""
+        """See `Backend.measure`."""
         self.thread.measure(measurements)
 
-    def come_to_mark(self, store_op: int, state: StoreState) -> None:
-        """Tell the node of a checkpoint."""
-        self.thread.made(store_op, self.store.come_to_mark(store_op, state))
-
-    def note_stuck(self, is_stuck: bool) -> None:
-        """Tell the node, which lets another replica lead."""
-        self.thread.note_stuck(is_stuck)
-
     @property
-    def has_new_store(self) -> bool:  # type: ignore[override]
-        """Whether the node has exchanged the store."""
+    def has_new_store(self) -> bool:
+        """Whether the node has installed another replica's store that the engine has not opened."""
         return self.store.has_new
 
     def distrust(self, cause: BaseException | None) -> None:
-        """A store that does not fit the group's log is not to be opened again, either (RS-13)."""
-        Assembly.distrust(self, cause)
+        """Also condemn a run store that contradicts the log, so that it is not reopened (RS-13)."""
+        keep_locked_if_buffered(self.directory, self.device)
         if isinstance(cause, DamagedTable):
             self.store.condemn()
 
-    def wants_mark(self) -> bool:
-        """Return whether another replica has asked for a checkpoint."""
-        return self.store.shelf.is_wanted
-
-    def exchange_store(self) -> OpenedStore:
-        """Open the store of another replica."""
-        return self.store.exchange()
-
     def status(self) -> NodeStatus:
-        """How the replica stands in its group."""
+        """See `Backend.status`."""
         return self.thread.status()
 
     def release(self) -> None:
-        """End the node's thread, then let go of the directory."""
+        """Stop the node's thread, then unlock the directory."""
         _end(self.thread, self.directory)
         if self.directory is not None:
             self.directory.release()
+
+
+class ReplicaStoreService(RunStoreService):
+    """Also folds committed batches on a backup, and switches to a store from another replica."""
+
+    def __init__(
+        self, runtime: Runtime, backend: ReplicatedBackend, controller: RoleController
+    ) -> None:
+        super().__init__(runtime, backend.stored, backend.link_to(backend.stored))
+        self._backend = backend
+        self._controller = controller
+
+    def tick(self) -> None:
+        if self._backend.store.has_new and self._controller.steps_back():
+            self.feeder.close(is_replaced=True)
+            stored = self._backend.store.exchange()
+            self._controller.roles.begin_anew(stored.index)
+            self.feed(stored, self._backend.link_to(stored))
+        self._controller.follow(is_slowed=self.feeder.slowing.is_slowed)
+        self.feeder.look()
+
+
+class RemoteRequestService(Service):
+    """Answers `fusee runs --seed`, whose requests arrive at the replica's port."""
+
+    def __init__(self, runtime: Runtime, bridge: RequestBridge) -> None:
+        self._runtime = runtime
+        self._bridge = bridge
+
+    def start(self) -> None:
+        self._bridge.listen(self._runtime.loop, OwnerTarget(self._runtime).answer)
 
 
 def _end(thread: NodeThread | None, directory: Directory | None) -> None:

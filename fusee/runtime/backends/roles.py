@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import NotPrimary, RunStoreDamaged
@@ -14,61 +15,95 @@ from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable
 
-    from fusee.base.clock import Clock
     from fusee.base.errors import EngineStopped
-    from fusee.client.local import LocalDispatcher
-    from fusee.engine.commit_log import Following, Leading
+    from fusee.engine.commit_log import Following, GroupCommitLog, Leading
+    from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
-    from fusee.executor.runner import StepRunner
-    from fusee.runtime.backends.standalone import Membership
-    from fusee.sdk.registry import Registry
+    from fusee.executor.lag_admission import MeasureLag
+    from fusee.node.admin.handover import OnAsked
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.wire.calls import CallTransport
 
 LOGGER = logger("fusee")
 
 
-class RoleController:
-    """One engine's part in its group. Lives on the application's loop."""
+@dataclass(frozen=True, slots=True)
+class Membership:
+    """What an engine has that others may lead."""
 
-    def __init__(
-        self,
-        here: LocalDispatcher,
-        membership: Membership,
-        registry: Registry,
-        loop: asyncio.AbstractEventLoop,
-        runner: StepRunner,
-        *,
-        clock: Clock,
-        accepts_unknown_workflows: bool,
-        check_usable: Callable[[], None],
-        wake: Callable[[], None],
-    ) -> None:
-        self.roles = Roles(here.core, membership.log, membership.fold)
-        self._here = here
+    log: GroupCommitLog
+    fold: Recovery
+    """How it follows that log."""
+    calls: CallTransport
+    name: str
+    """What people call this replica."""
+    on_handover: Callable[[OnAsked], None]
+    """Says whom operators ask to hand over the lead."""
+    is_store_going: Callable[[], bool] = lambda: False
+    """Whether the run store is being replaced by another replica's (C-17)."""
+    measure_lag: MeasureLag | None = None
+    """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
+
+
+class RoleController:
+    """The `Controller` of a replica: it follows the group, or leads it and executes the runs."""
+
+    def __init__(self, runtime: Runtime, membership: Membership) -> None:
+        core, loop, runner = runtime.core, runtime.loop, runtime.runner
+        self.local = runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
+        self.roles = Roles(core, membership.log, membership.fold)
+        self._core = core
+        self._loop = loop
         self._runner = runner
-        self._wake = wake
+        self._ticks = runtime.housekeeping
+        self._wake = wake = runtime.pump.wake
+        self._check_usable = runtime.check_usable
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
-        """With this store the engine cannot follow; it waits for the next one (C-17)."""
-        serving = ForwardedRequestHandler(
-            here,
+        """A corrupt store. The engine stops following until it has been replaced (C-17)."""
+        handler = ForwardedRequestHandler(
+            self.local,
             lambda: self.roles.takes_calls,
-            registry,
+            runtime.registry,
             membership.calls,
             replica=membership.name,
-            accepts_unknown_workflows=accepts_unknown_workflows,
+            accepts_unknown_workflows=runtime.config.accept_unknown_workflows,
         )
-        self.client = ReplicatedDispatcher(
-            here, self.roles, membership.calls, serving, loop, check_usable
+        self.router = ReplicatedDispatcher(
+            self.local, self.roles, membership.calls, handler, loop, runtime.check_usable
         )
-        self.handover = Handover(here, self.roles, membership.log, runner, loop, clock)
-        self.forwarder = OutcomeForwarder(here.core, self.roles, self.client.forward_outcomes, loop)
+        clock = runtime.surroundings.clock
+        self.handover = Handover(self.local, self.roles, membership.log, runner, loop, clock)
+        self.forwarder = OutcomeForwarder(core, self.roles, self.router.forward_outcomes, loop)
         if membership.measure_lag is not None:
             runner.admit_by_lag(membership.measure_lag)
         membership.on_handover(self.handover.asked)
         membership.log.follow(self.change_role, lambda op: wake())
+
+    @property
+    def leads(self) -> bool:
+        """See `Controller.leads`."""
+        return self.roles.leads
+
+    @property
+    def folded_op(self) -> int:
+        """See `Controller.folded_op`."""
+        return self.roles.folded_op
+
+    def after_iteration(self) -> None:
+        """On a backup, tick the services after every iteration."""
+        if self._core.draining:
+            # A backup iterates only to fold batches, and its store reads them from the same cache.
+            self._ticks.make_due()
+
+    async def drain(self, drain_s: float) -> None:
+        """Hand over if this replica is the primary, then wait for the step functions."""
+        deadline = self._loop.time() + drain_s
+        # Only half of the time, because all runs of the group wait for the handover (HO-3).
+        await self.handover.leave(drain_s / 2)
+        await self._runner.idle(deadline - self._loop.time())
 
     def change_role(self, role: Leading | Following) -> None:
         """The replica follows or leads. Called in order with the commits."""
@@ -81,14 +116,14 @@ class RoleController:
                 " the group has a primary, end it for good"
             )
         if has_led:
-            self._here.lose(self._not_primary())
+            self.local.lose(self._not_primary())
             self.forwarder.deposed(ended, running)
-        self.client.role_changed()
+        self.router.role_changed()
         self._wake()
 
-    def look(self, *, is_slowed: bool) -> None:
+    def follow(self, *, is_slowed: bool) -> None:
         """After each iteration: read what the group has decided, and lead when it is time."""
-        index = self._here.core.table.index
+        index = self._core.table.index
         if self.roles.leads or index is self._damaged:
             return
         try:
@@ -102,7 +137,7 @@ class RoleController:
             LOGGER.error("this replica waits for the run store of another one: %s", error)
         if self.roles.leads:
             self.forwarder.deliver()
-            self.client.role_changed()
+            self.router.role_changed()
 
     def steps_back(self) -> bool:
         """Whether this engine follows; one that leads hands over first (RS-20)."""
@@ -110,16 +145,18 @@ class RoleController:
             self.handover.asked(None, HANDOVER_GRACE_S, _nobody_asked)
         return not self.roles.leads
 
-    def check_leads(self) -> None:
-        """Raise `NotPrimary` where calls are not answered."""
+    def _check_takes_calls(self) -> None:
+        """Raise unless this engine is open and may execute requests itself."""
+        self._check_usable()
         if not self.roles.takes_calls:
             raise self._not_primary()
 
     def stop(self, error: EngineStopped) -> None:
         """The engine has stopped: every waiter hears it."""
+        self.local.stop(error)
         self.handover.stop()
         self.forwarder.stop()
-        self.client.stop(error)
+        self.router.stop(error)
 
     def _not_primary(self) -> NotPrimary:
         if self.roles.is_leaving:

@@ -11,7 +11,7 @@ import errno
 import functools
 import os
 import sqlite3
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -24,17 +24,22 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
+from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.submitter import MakeSubmitter, Submitter
 from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.host.environment import thread_aside
+from fusee.io.host.wakeup import Wake
 from fusee.io.wal.files import NewGroup
+from fusee.io.wal.maintenance import LogMaintenance
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.superblock import BatchId
 from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
+from fusee.runtime.service import Service
+from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
 from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
@@ -45,38 +50,25 @@ from fusee.vr.state import ReplicaState, ReplicaStatus
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
-    from fusee.engine.commit_log import GroupCommitLog
-    from fusee.engine.projection.fold import StoreState
-    from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_table import RunTable
-    from fusee.executor.lag_admission import MeasureLag
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
-    from fusee.node.admin.handover import OnAsked
-    from fusee.node.admin.request_bridge import RequestBridge
-    from fusee.runtime.backends.engine_node import EngineNode
+    from fusee.runtime.backends.interface import Controller, EngineNode
     from fusee.runtime.cluster import Cluster
-    from fusee.store.applier import BatchApplier
+    from fusee.runtime.lifecycle import Runtime
     from fusee.store.location import DatabaseLocation
-    from fusee.vr.status import NodeStatus
-    from fusee.wire.calls import CallTransport
 
-Wake = Callable[[Callable[[], None]], object]
-"""Runs a function on the owner's loop, from any thread."""
-Assemble = Callable[["Clock", Wake], "Assembly | Awaitable[Assembly]"]
-"""How an engine gets what lies below its core."""
 RunAside = Callable[[Callable[[], None], str], "BackgroundJob"]
 """Does work beside the loop."""
-RunAfter = Callable[..., None]
-"""Calls a function with its arguments, then lets the engine iterate; see `Pump.run_after`."""
-
 
 LOGGER = logger("fusee")
 SEAL_FAST_S = 0.002
 SEAL_SLOW_S = 0.050
 FAST_FLUSH_NS = 300_000
+RUNS_LOADED_MAX = 50
+"""How many runs one iteration loads from the run store after the engine has opened."""
 CLOCK_BEHIND_S = 5.0
 """How far a clock may be set back without a word."""
 
@@ -98,88 +90,70 @@ class OpenParameters:
     """Once its directory belongs to a group."""
 
 
-@dataclass(frozen=True, slots=True)
-class Membership:
-    """What an engine has that others may lead."""
-
-    log: GroupCommitLog
-    fold: Recovery
-    """How it follows that log."""
-    calls: CallTransport
-    name: str
-    """What people call this replica."""
-    on_handover: Callable[[OnAsked], None]
-    """Says whom operators ask to hand over the lead."""
-    is_store_going: Callable[[], bool] = lambda: False
-    """Whether the run store is being replaced by another replica's (C-17)."""
-    measure_lag: MeasureLag | None = None
-    """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
-    requests: RequestBridge | None = None
-    """Brings operators' requests about runs from the network."""
-
-
 @dataclass(slots=True)
 class Assembly:
-    """The parts of one open engine below its core."""
+    """The `Backend` of an engine without a cluster. Its node runs on the application's loop."""
 
     node: EngineNode
     table: RunTable
     seal_delay_s: float
     reports: tuple[str, ...]
     stored: OpenedStore | None = None
-    """The run store; None where a test keeps all runs in memory."""
+    """The run store; None if a test keeps all runs in memory."""
     directory: Directory | None = None
     device: Device | None = None
     submitter: Submitter | None = None
     log: StandaloneLog | None = None
+    """None in memory, like `device` and `submitter`."""
     yield_gil: Callable[[], None] | None = None
-    """Lets the thread that writes run; called after each turn while it is busy. None where no
-    thread waits for the GIL, or only a node's, which gets it in time (`io.switching`)."""
-    membership: Membership | None = None
-    """None where nobody else can lead."""
 
-    mark_bytes: int | None = None
-    """After so much the log is marked, for checkpoints; None where there are none."""
+    def create_controller(self, runtime: Runtime) -> Controller:
+        """See `Backend.create_controller`."""
+        return StandaloneController(runtime)
 
-    def begin(
-        self, on_space: Callable[[bool], None], on_store: Callable[[], None], run_after: RunAfter
-    ) -> None:
-        """The engine listens. `on_space` is told whether space is low, by whoever looks.
+    def create_services(self, runtime: Runtime) -> list[Service]:
+        """Return the services that feed the run store and maintain the log's files."""
+        services: list[Service] = []
+        if self.stored is not None:
+            link = StoreLink(lambda: self.node.committed_op, on_savepoint=self._on_savepoint)
+            services.append(RunStoreService(runtime, self.stored, link))
+        if self.log is not None:
+            services.append(LogMaintenanceService(runtime, self.log))
+        return services
 
-        `on_store` is called when `has_new_store` or `wants_mark` is true. Commits that another
-        thread reports are passed through `run_after`.
-        """
+    def start(self, runtime: Runtime) -> None:
+        """Report commits to the pump, and resume the open runs at once."""
         if self.submitter is not None:
-            self.submitter.report_through(run_after)
+            self.submitter.report_through(runtime.pump.run_after)
+        core = runtime.core
+        waking = core.waking = TakeoverReplay(core, None)
+        core.parking.begin()
+        waking.go_on()
 
     def measure(self, measurements: Measurements) -> None:
-        """Measure the log and the connections from now on."""
+        """See `Backend.measure`."""
         if self.submitter is not None:
             self.submitter.measurements = measurements
 
-    def come_to_mark(self, store_op: int, state: StoreState) -> None:
-        """A run store stands at a mark of the log, and was flushed. Any thread."""
+    def status(self) -> None:
+        """Return None: a standalone engine belongs to no group."""
 
-    def note_stuck(self, is_stuck: bool) -> None:
-        """New work waits for a run store that gets nowhere, or no more."""
+    def distrust(self, cause: BaseException | None) -> None:
+        """See `Backend.distrust`."""
+        keep_locked_if_buffered(self.directory, self.device)
 
-    has_new_store = False
-    """Whether the store of another replica is in force from now on."""
+    def release(self) -> None:
+        """See `Backend.release`."""
+        hangs = self.submitter is not None and not self.submitter.close()
+        if self.device is not None and not hangs:
+            self.device.close()
+        if self.directory is not None:
+            if hangs:
+                self.directory.withhold_release("a write has not returned")
+            self.directory.release()
 
-    def wants_mark(self) -> bool:
-        """Return whether another replica waits for the store to come to a mark."""
-        return False
-
-    def exchange_store(self) -> OpenedStore:
-        """Open that one. Nobody has the old one open any more."""
-        raise AssertionError("an engine that is alone keeps its store")
-
-    def status(self) -> NodeStatus | None:
-        """How the replica stands in its group, from any thread; None for a group of one."""
-        return None
-
-    def note_savepoint(self, op: OpNumber, batch_hash: bytes) -> None:
-        """The run store is durable up to a batch: the log need not keep all before."""
+    def _on_savepoint(self, op: OpNumber, batch_hash: bytes) -> None:
+        """The run store is durable up to batch `op`, so the log may drop older segments."""
         log = self.log
         if log is None or log.failed is not None or self.stored is None or self.stored.is_in_memory:
             return
@@ -188,24 +162,56 @@ class Assembly:
         except BaseException as error:
             self.node.stop(error)
 
-    def distrust(self, cause: BaseException | None) -> None:
-        """The log has stopped: nobody knows what the disk holds."""
-        _distrust(self.directory, self.device)
 
-    def withhold_for(self, store: BatchApplier) -> None:
-        """Keep the directory from others if a store that was closed is still written (RS-27)."""
-        if store.is_writing and self.directory is not None:
-            self.directory.withhold_release("a transaction of its run store has not returned")
+class StandaloneController:
+    """The `Controller` of a standalone engine, which always leads and executes every call."""
 
-    def release(self) -> None:
-        """Let go of the device and the directory, unless a write may still hang in the system."""
-        hangs = self.submitter is not None and not self.submitter.close()
-        if self.device is not None and not hangs:
-            self.device.close()
-        if self.directory is not None:
-            if hangs:
-                self.directory.withhold_release("a write has not returned")
-            self.directory.release()
+    leads = True
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.local = self.router = runtime.create_dispatcher(runtime.check_usable)
+        self.stop = self.local.stop
+        self._core = runtime.core
+        self._runner = runtime.runner
+        self._wake = runtime.pump.wake
+
+    @property
+    def folded_op(self) -> int:
+        """See `Controller.folded_op`."""
+        return self._core.log.committed_op
+
+    def after_iteration(self) -> None:
+        """After opening, load the next few active runs from the run store."""
+        core = self._core
+        if not core.returning.is_over:
+            core.returning.look(RUNS_LOADED_MAX)
+            if core.waking is not None:
+                core.waking.go_on()
+            self._wake()  # For the next runs, or for the timers that waited for the last ones.
+
+    async def drain(self, drain_s: float) -> None:
+        """See `Controller.drain`."""
+        await self._runner.idle(drain_s)
+
+
+class LogMaintenanceService(Service):
+    """Preallocates the segments of a standalone log, and checks the free space on its disk."""
+
+    def __init__(self, runtime: Runtime, log: StandaloneLog) -> None:
+        self._upkeep = LogMaintenance(
+            log,
+            runtime.loop,
+            runtime.surroundings,
+            runtime.wake_loop,
+            runtime.assembly.node.stop,
+            runtime.note_space,
+        )
+
+    def tick(self) -> None:
+        self._upkeep.look()
+
+    def close(self) -> None:
+        self._upkeep.close()
 
 
 def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
@@ -265,12 +271,12 @@ def abandon(directory: Directory, device: FileDevice | None) -> None:
     """Let go of a directory that could not be opened, unless this process must not try again."""
     if device is not None:
         if device.failure is not None:
-            _distrust(directory, device)
+            keep_locked_if_buffered(directory, device)
         device.close()
     directory.release()
 
 
-def _distrust(directory: Directory | None, device: Device | None) -> None:
+def keep_locked_if_buffered(directory: Directory | None, device: Device | None) -> None:
     """Keep the lock until this process ends where the page cache may show what is not on disk."""
     if directory is not None and getattr(device, "is_buffered", False):
         directory.withhold_release("its engine has stopped on a buffered device")

@@ -7,67 +7,103 @@ runs at a time.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.client.search import SearchService
 from fusee.engine.projection.fold import no_pause
-from fusee.engine.residency.memory_budget import MemoryBudget
 from fusee.io.host.environment import NeverDone, run_here
+from fusee.runtime.service import Service
+from fusee.runtime.store_sync.backpressure import StoreBackpressure
+from fusee.runtime.store_sync.eviction import EvictionScanner
+from fusee.runtime.store_sync.marks import MarkScheduler
 from fusee.store.applier import BatchApplier
 from fusee.store.scrubber import StoreScrubber
 
 if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
-    from fusee.engine.core import Core
     from fusee.engine.projection.fold import StoreState
-    from fusee.engine.run_state import RunState
     from fusee.io.host.environment import BackgroundJob, Environment
     from fusee.io.host.wakeup import Wake
-    from fusee.log.batch import Batch
-    from fusee.runtime.store_sync.backpressure import StoreBackpressure
-    from fusee.runtime.store_sync.marks import MarkScheduler
+    from fusee.runtime.lifecycle import Runtime
     from fusee.runtime.store_sync.startup import OpenedStore
 
 FED_BYTES_MAX = 4 * BATCH_CLOSE_BYTES
 """How much one iteration hands to the store."""
-RUNS_AT_ONCE = 50
-"""How many runs one callback looks at; parking one costs 0.1 ms."""
+
+
+def _ignore(*_: object) -> None:
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class StoreLink:
+    """How a feeder and its backend inform each other. A backend sets the fields that it uses."""
+
+    known_op: Callable[[], int]
+    """Returns the last committed batch that the run table reflects: the store's limit (RS-1)."""
+    on_savepoint: Callable[[OpNumber, bytes], object] = _ignore
+    """Called with the op and hash of a batch once the store is durable up to it."""
+    on_mark: Callable[[StoreState], object] = _ignore
+    """Called on any thread when the store has reached a mark of the log and was flushed."""
+    on_stuck: Callable[[bool], None] = _ignore
+    """Called when the store stops making progress while work waits, and when it recovers."""
+    mark_bytes: int | None = None
+    """After this many bytes the log is marked for a checkpoint; None makes no checkpoints."""
+    is_mark_wanted: Callable[[], bool] = lambda: False
+    """Returns whether another replica is waiting for a checkpoint."""
+
+
+class RunStoreService(Service):
+    """Runs a `StoreFeeder` for as long as the engine is open."""
+
+    feeder: StoreFeeder
+
+    def __init__(self, runtime: Runtime, stored: OpenedStore, link: StoreLink) -> None:
+        self._runtime = runtime
+        self._first = stored, link
+
+    def start(self) -> None:
+        self.feed(*self._first)
+        del self._first  # Another replica's store may replace it.
+
+    def feed(self, stored: OpenedStore, link: StoreLink) -> None:
+        """Begin to feed a store, and answer lists and counts from it."""
+        runtime = self._runtime
+        self.feeder = runtime.filing = StoreFeeder(runtime, stored, link)
+        runtime.here.finding = self.feeder.finding
+
+    def tick(self) -> None:
+        self.feeder.look()
+
+    def close(self) -> None:
+        """Make the store durable. If its disk hangs, the directory stays locked (RS-27)."""
+        try:
+            self.feeder.close()
+        finally:
+            directory = self._runtime.assembly.directory
+            if self.feeder.store.is_writing and directory is not None:
+                directory.withhold_release("a transaction of its run store has not returned")
 
 
 class StoreFeeder:
-    """Feeds one store from one engine, on the engine's loop."""
+    """Passes one engine's committed batches to one run store. Use it on the application's loop."""
 
-    _timer: asyncio.TimerHandle | None = None
     _is_closed = False
 
-    def __init__(
-        self,
-        core: Core,
-        stored: OpenedStore,
-        loop: asyncio.AbstractEventLoop,
-        surroundings: Environment,
-        wake: Wake,
-        *,
-        memory_bytes: int,
-        code: Sequence[tuple[str, str]],
-        read: Callable[[OpNumber, int], Sequence[Batch]],
-        known_op: Callable[[], int],
-        slowing: StoreBackpressure,
-        on_savepoint: Callable[[OpNumber, bytes], object],
-        at_mark: Callable[[StoreState], object],
-        marking: MarkScheduler,
-        is_ours: Callable[[], bool],
-    ) -> None:
-        """`known_op` is the last batch that the run table knows as committed (RS-1).
-
-        `on_savepoint` and `at_mark` are `BatchApplier`'s, `code` is `Finder`'s.
-        A fork is not `is_ours`: it must not write (DR-7).
-        """
-        self._core, self._is_ours = core, is_ours
+    def __init__(self, runtime: Runtime, stored: OpenedStore, link: StoreLink) -> None:
+        core, loop, node = runtime.core, runtime.loop, runtime.assembly.node
+        surroundings, wake = runtime.surroundings, runtime.wake_loop
+        self._core, self._read, self._known_op = core, node.read, link.known_op
+        self._is_ours = runtime.is_ours
+        """False in a forked child, which must not write to the store (DR-7)."""
+        self.slowing = StoreBackpressure(loop, node.slow, link.on_stuck)
+        self._marking = MarkScheduler(
+            node, stored.index, loop, link.mark_bytes, link.is_mark_wanted
+        )
         self._run_aside = run_here if stored.is_in_memory else surroundings.run_aside
         self.store = store = BatchApplier(
             stored.database,
@@ -76,39 +112,30 @@ class StoreFeeder:
             wake=wake,
             clock=surroundings.clock,
             run_aside=self._work,
-            read=read,
-            on_savepoint=on_savepoint,
+            read=node.read,
+            on_savepoint=link.on_savepoint,
             on_applied=self._applied,
-            at_mark=at_mark,
+            at_mark=link.on_mark,
             pause=no_pause if stored.is_in_memory else surroundings.give_way,
             scrub=no_pause if stored.is_in_memory else _scrubbing(stored, surroundings, wake).look,
         )
         self.finding = SearchService(
-            core, store, stored, self._feed_all, self._run_aside, wake, code
+            core, store, stored, self._feed_all, self._run_aside, wake, runtime.registry.code
         )
         store.feed(stored.hand_on())
         self._fed_op = stored.recovery.op
-        self._loop = loop
-        self._read, self._known_op = read, known_op
-        self.slowing, self._marking = slowing, marking
-        self.budget = MemoryBudget(core, memory_bytes)
-        self._leaving_max = min(RUNS_AT_ONCE, surroundings.turns_max)
-        self.park_after_s = surroundings.park_after_s
-        """How soon the next pass begins. Whoever has virtual time may have it grow."""
-        self._follow, core.table.on_recalled = core.table.on_recalled, self._recalled
+        self.eviction = EvictionScanner(
+            core, loop, surroundings, runtime.config.memory_bytes, self._feed_some
+        )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()
 
     def look(self) -> None:
         """After each iteration: hand on what is committed. Cheap where nothing is."""
-        known_op = self._known_op()
-        if known_op > self._fed_op:
-            self._feed(known_op)
-            if self._timer is None:
-                self._plan()
-        if self.budget.begin(self.store.fed_bytes):
-            self._make_room()
+        if self._feed_some():
+            self.eviction.schedule()
+        self.eviction.check_budget(self.store.fed_bytes)
         self._judge()
 
     def _applied(self) -> None:
@@ -126,6 +153,14 @@ class StoreFeeder:
             self._marking.mark_now()
         self.slowing.judge(self.store.is_behind)
 
+    def _feed_some(self) -> bool:
+        """Feed the next batches; return whether the store was behind the run table."""
+        known_op = self._known_op()
+        if known_op <= self._fed_op:
+            return False
+        self._feed(known_op)
+        return True
+
     def _feed(self, known_op: int) -> None:
         found = self._read(OpNumber(self._fed_op + 1), FED_BYTES_MAX)
         batches = [batch for batch in found if batch.op <= known_op]
@@ -140,59 +175,15 @@ class StoreFeeder:
             if self._fed_op == before:
                 break  # It comes from the disk, and later; or the next engine reads it.
 
-    # ------------------------------------------------------------ passes
-
-    def _recalled(self, run: RunState) -> None:
-        """A run is in memory again, and will not leave it unless somebody looks."""
-        self._follow(run)
-        self.budget.recalled(run)
-        if self._timer is None and not self._is_closed:
-            self._plan()
-
-    def _plan(self) -> None:
-        self._timer = self._loop.call_later(self.park_after_s, self._begin_pass)
-
-    def _begin_pass(self) -> None:
-        # The last write may have ended after the last iteration: nobody else hands it on.
-        known_op = self._known_op()
-        if known_op > self._fed_op:
-            self._feed(known_op)
-        self._core.parking.begin_pass()
-        self.budget.look_again()
-        self._go_on()
-
-    def _go_on(self) -> None:
-        """Look at some runs, and let the application's loop turn before the next ones."""
-        if self._is_closed:
-            return
-        parking = self._core.parking
-        if parking.look(RUNS_AT_ONCE):
-            self._loop.call_soon(self._go_on)
-        elif parking.wants_pass:
-            self._plan()
-        else:
-            self._timer = None  # Until something happens.
-
-    def _make_room(self) -> None:
-        """Weigh some runs, or take some out of memory, and let the loop turn before the next."""
-        if self._is_closed:
-            return
-        if self.budget.go_on(self._leaving_max):
-            self._loop.call_soon(self._make_room)
-        elif self._timer is None and self._core.parking.wants_pass:
-            self._plan()
-
     def close(self, *, is_replaced: bool = False) -> None:
         """Hand on the rest, and make the store durable; not where another has taken its place.
 
         Bounded.
         """
         self._is_closed = True
-        if self._timer is not None:
-            self._timer.cancel()
+        self.eviction.close()
         self._marking.close()
         self.slowing.acquit()
-        self._core.table.on_recalled = self._follow
         if not is_replaced:
             self._feed_all()
         else:

@@ -16,8 +16,7 @@ from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import Method
 from fusee.log.device import NoSpace
-from fusee.runtime.backends.standalone import abandon
-from fusee.runtime.service_list import LogMaintenanceService
+from fusee.runtime.backends.standalone import LogMaintenanceService, abandon
 from tests.support.crash_device import CrashDevice, Failure
 from tests.support.engines import engine_on, formatted
 from tests.support.ledger import UncheckedService

@@ -151,7 +151,8 @@ async def test_who_does_something_stays_however_little_room_there_is() -> None:
         assert len(crowd.loaded()) == 8
         filing = engine.life.filing
         assert filing is not None
-        assert not filing.budget.begin(filing.store.fed_bytes + 1), "nor is everybody weighed again"
+        budget = filing.eviction.budget
+        assert not budget.begin(filing.store.fed_bytes + 1), "nor is everybody weighed again"
 
 
 @in_loop

@@ -1,0 +1,100 @@
+"""Schedule the scans that take runs out of memory once the run store has them.
+
+A parking scan runs every few seconds and parks the runs that only wait. A budget scan runs when the
+runs in memory may exceed `memory_bytes`. Both handle a few runs in each callback, so that the
+application's loop stays responsive. `fusee.engine.residency` decides which runs leave.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.residency.memory_budget import MemoryBudget
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.io.host.environment import Environment
+
+RUNS_AT_ONCE = 50
+"""How many runs one callback examines. Parking one takes about 0.1 ms."""
+
+
+class EvictionScanner:
+    """Runs the parking and budget scans of one engine. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        core: Core,
+        loop: asyncio.AbstractEventLoop,
+        surroundings: Environment,
+        memory_bytes: int,
+        feed_store: Callable[[], object],
+    ) -> None:
+        self.budget = MemoryBudget(core, memory_bytes)
+        self.park_after_s = surroundings.park_after_s
+        """The pause before the next parking scan. The simulator lengthens it as time passes."""
+        self._core = core
+        self._loop = loop
+        self._feed_store = feed_store
+        self._evicted_max = min(RUNS_AT_ONCE, surroundings.turns_max)
+        self._timer: asyncio.TimerHandle | None = None
+        """Set while a parking scan is scheduled or in progress."""
+        self._is_closed = False
+        self._previous_hook, core.table.on_recalled = core.table.on_recalled, self._on_recalled
+
+    def schedule(self) -> None:
+        """Schedule a parking scan, unless one is scheduled or in progress."""
+        if self._timer is None:
+            self._set_timer()
+
+    def check_budget(self, fed_bytes: int) -> None:
+        """Begin a budget scan if one is due, now that the store has been fed `fed_bytes`."""
+        if self.budget.begin(fed_bytes):
+            self._continue_budget_scan()
+
+    def close(self) -> None:
+        """Stop scanning."""
+        self._is_closed = True
+        if self._timer is not None:
+            self._timer.cancel()
+        self._core.table.on_recalled = self._previous_hook
+
+    def _on_recalled(self, run: RunState) -> None:
+        """A run is back in memory, and only a scan can take it out again."""
+        self._previous_hook(run)
+        self.budget.recalled(run)
+        if not self._is_closed:
+            self.schedule()
+
+    def _set_timer(self) -> None:
+        self._timer = self._loop.call_later(self.park_after_s, self._begin_parking_scan)
+
+    def _begin_parking_scan(self) -> None:
+        # The last write may have completed after the last tick, so the store may still lack it.
+        self._feed_store()
+        self._core.parking.begin_pass()
+        self.budget.look_again()
+        self._continue_parking_scan()
+
+    def _continue_parking_scan(self) -> None:
+        if self._is_closed:
+            return
+        parking = self._core.parking
+        if parking.look(RUNS_AT_ONCE):
+            self._loop.call_soon(self._continue_parking_scan)
+        elif parking.wants_pass:
+            self._set_timer()
+        else:
+            self._timer = None
+
+    def _continue_budget_scan(self) -> None:
+        if self._is_closed:
+            return
+        if self.budget.go_on(self._evicted_max):
+            self._loop.call_soon(self._continue_budget_scan)
+        elif self._core.parking.wants_pass:
+            self.schedule()
