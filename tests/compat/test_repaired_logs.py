@@ -22,7 +22,7 @@ pytestmark = pytest.mark.skipif(
 READ_LOG = """
 import sys
 from pathlib import Path
-from fusee.offline.inspect_log import inspect_log
+from fusee.node.inspecting import inspect_log  # the release's module
 
 facts = inspect_log(Path(sys.argv[1]))
 print(facts.head_op, facts.is_end_certain, facts.damaged_ops)

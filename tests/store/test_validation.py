@@ -44,9 +44,9 @@ def directory(tmp_path: Path, log: RunLog) -> Path:
 
 READS_BY_URI = """
 import pathlib, sys
-from fusee.store.location import FilePlace
+from fusee.store.location import FileLocation
 
-place = FilePlace(pathlib.Path(sys.argv[1]))
+place = FileLocation(pathlib.Path(sys.argv[1]))
 loaded = set(sys.modules)
 with place._reading("mode=ro") as connection:
     print(connection.execute("PRAGMA user_version").fetchone()[0], set(sys.modules) - loaded)

@@ -10,8 +10,6 @@ from zoneinfo import ZoneInfo
 import attrs
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr
 
-from fusee.record.codec.payload import codec_for
-
 BERLIN = ZoneInfo("Europe/Berlin")
 BEFORE_SUMMER = datetime(2027, 3, 27, 9, tzinfo=BERLIN)
 """The clocks go forward in the following night."""
@@ -86,6 +84,9 @@ def visible(value: Any) -> Any:
 
 def kept(annotation: Any, value: Any) -> Any:
     """Check that nothing of a value changes, live or on replay, and return the replayed one."""
+    # The release imports this module too, and has its codec elsewhere.
+    from fusee.record.codec.payload import codec_for
+
     codec = codec_for(annotation, where="value")
     before = visible(value)
     data, live = codec.roundtrip(value)

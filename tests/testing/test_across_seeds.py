@@ -147,6 +147,6 @@ def test_the_plugin_brings_nothing_into_a_session_that_does_not_use_it() -> None
         "fusee.base",
         "fusee.base.version",
         "fusee.testing",
-        "fusee.testing.seed_options",
         "fusee.testing.pytest_plugin",
+        "fusee.testing.seed_options",
     ]

@@ -296,7 +296,7 @@ def test_a_run_that_nothing_can_wake_says_so(fusee, tmp_path):
         document = json.loads(fusee("runs", "show", "w", "--dir", tmp_path, "-o", "json").stdout)
 
     assert shown[2].startswith("nothing can wake it: the code waits at ")
-    assert "test_runs.py" in shown[2]
+    assert "test_commands.py" in shown[2]
     assert document["run"]["waits_for_nothing"] in shown[2]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import tracemalloc
 from collections.abc import Coroutine, Generator
 from pathlib import Path
@@ -49,8 +50,10 @@ async def gathers(ctx: Context, step: str) -> int:
 @workflow
 async def asks_for_much(ctx: Context) -> None:
     """One turn after another that appends, without any function."""
-    for _ in range(COUNT):
-        ctx.options(read_only=True).step(held, "x" * MIB)
+    for number in range(COUNT):
+        # Unrelated arguments, because similar ones would be stored as small differences.
+        unrelated = hashlib.shake_128(bytes([number])).hexdigest(MIB // 2)
+        ctx.options(read_only=True).step(held, unrelated)
         await ctx.wait_for(go)
     await ctx.wait_for(go)
 

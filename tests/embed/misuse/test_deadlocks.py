@@ -81,7 +81,7 @@ async def test_a_run_whose_code_waits_for_nothing_that_can_come_says_so_and_wher
         info = await run.describe()
         assert (info.status, info.held, info.pending) == ("running", None, [])
         assert info.waits_for_nothing is not None
-        assert "test_waits_for_nothing.py" in info.waits_for_nothing
+        assert "test_deadlocks.py" in info.waits_for_nothing
         assert "waits_for_an_event_that_nobody_sets" in info.waits_for_nothing
         assert await run.query("state") == "answers"
         log = world.log

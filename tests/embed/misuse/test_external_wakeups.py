@@ -95,7 +95,7 @@ def test_a_run_that_a_steps_function_wakes_is_held_until_its_code_is_mended(
             text = str(info.held_text)
             assert info.held == "nondeterminism"
             assert text.startswith("the code was woken by something that its journal does not know")
-            assert "test_woken_from_outside.py" in text
+            assert "test_external_wakeups.py" in text
             log = list(world.log)
         is_broken = False
         async with opened(wrong, log=log) as world:

@@ -59,7 +59,7 @@ def test_a_sleep_and_a_wait_that_nobody_awaits_are_told_with_their_lines(
     scenario()
     sleep, wait = told(caplog)
     assert sleep.startswith("h/1 sleep 'cool-off' at ")
-    assert "test_forgotten_awaits.py:22 in hasty" in sleep
+    assert "test_unawaited.py:22 in hasty" in sleep
     assert "write `await ctx.sleep(...)`" in sleep
     assert wait.startswith(
         "h/1 wait for signal 'review' at tests/embed/misuse/test_unawaited.py:24"

@@ -36,7 +36,7 @@ def test_a_run_that_fails_while_nobody_waits_for_it_is_told_with_its_line(
     assert line.startswith(
         "run order-1/1 failed, and nobody waits for its result: the code raised LookupError('tea')"
     )
-    assert "test_told_in_the_log.py:16 in checkout" in line
+    assert "test_run_logging.py:16 in checkout" in line
 
 
 def test_a_failure_that_a_caller_gets_is_not_told_twice(caplog: pytest.LogCaptureFixture) -> None:

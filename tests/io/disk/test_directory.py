@@ -356,7 +356,8 @@ def test_on_windows_a_directory_says_that_it_is_unsupported(run_python):
         sys.platform = "win32"
         sys.modules["fcntl"] = None
         from fusee.base.errors import DirectoryRefused
-        from fusee.io import calibration, clock, submitter, threads
+        from fusee.io.disk import calibration, submitter
+        from fusee.io.host import clock, thread_pool
         from fusee.io.disk.directory import Directory
         from fusee.io.disk_check import check_disk
         for attempt in (Directory.acquire, check_disk):

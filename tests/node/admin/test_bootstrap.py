@@ -209,7 +209,7 @@ async def test_of_two_founders_at_once_one_is_stopped_at_the_first_replica():
     outcomes = await asyncio.gather(
         carry_out(one, blanks.ask), carry_out(other, blanks.ask), return_exceptions=True
     )
-    assert sorted(type(outcome).__name__ for outcome in outcomes) == ["CannotFound", "tuple"]
+    assert sorted(type(outcome).__name__ for outcome in outcomes) == ["InitRefused", "tuple"]
     assert len({blanks.superblock(seed).group_id for seed in SEEDS}) == 1
 
 
