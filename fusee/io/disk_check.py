@@ -1,7 +1,7 @@
-"""`fusee disk-check DIR`: what this disk costs a workflow, before anything depends on it.
+"""`fusee disk-check DIR`: measure a disk's durable writes before an engine uses it.
 
-`check_disk` measures and returns facts; `render` makes text of them. Whether a disk keeps
-what it reported as flushed cannot be found out by software, and the report says so.
+`check_disk` measures, and `render` formats the result. Software cannot test whether a disk really
+keeps what it reports as flushed, and the report says so.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _BUDGET_NS = 10_000_000_000
 
 
 class DiskReport(Struct, frozen=True):
-    """All that a disk check found out; also the JSON of `fusee disk-check -o json`."""
+    """The result of a disk check, which is also the JSON of `fusee disk-check -o json`."""
 
     directory: str
     mount: Mount
@@ -44,7 +44,11 @@ class DiskReport(Struct, frozen=True):
 
 
 def check_disk(directory: Path, *, writes: int = 1000) -> DiskReport:
-    """Measure a directory's disk. Leaves nothing behind. Raises DirectoryRefused."""
+    """Measure a directory's disk, leaving no files behind.
+
+    `writes` is the number of writes to time with each method. Raises `DirectoryRefused` if the
+    directory is missing or cannot be written durably.
+    """
     _check_usable(directory)
     try:
         remove_abandoned(directory)
@@ -78,7 +82,7 @@ def check_disk(directory: Path, *, writes: int = 1000) -> DiskReport:
 
 
 def render(report: DiskReport) -> str:
-    """Return the report as people read it."""
+    """Return the report as human-readable text."""
     width = max(len(timing.method.label) for timing in report.timings)
     lines = [f"{report.directory}  {report.mount.fs_type} on {_disk_name(report)}"]
     for timing in report.timings:

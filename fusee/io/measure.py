@@ -1,7 +1,7 @@
-"""Timing durable 4 KiB writes into blocks that were written before, as the log's are.
+"""Time durable 4 KiB writes to preallocated blocks, which is how the log writes.
 
-Each method gets its own scratch file (cached pages of one would slow O_DIRECT in the other),
-and the methods take turns, so that a neighbour's burst of I/O does not decide between them.
+Each method has its own scratch file, because cached pages would slow down O_DIRECT. The methods
+take turns, so that a burst of I/O from another process affects all of them alike.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ if TYPE_CHECKING:
 SCRATCH_PREFIX = ".fusee-measure-"
 SCRATCH_BLOCKS = 64
 _ROUND_WRITES = 8
-# Fewer than this say nothing about a median.
+# The fewest writes that give a meaningful median.
 _WRITES_MIN = 4
 
 
 class Timing(Struct, frozen=True):
-    """How long one method's writes took; `error` says why there are none."""
+    """The write latency of one method. `error` is set if it could not be measured."""
 
     method: Method
     writes: int
@@ -46,7 +46,7 @@ class Timing(Struct, frozen=True):
 
 
 class Rate(Struct, frozen=True):
-    """Durable writes a second with several in flight."""
+    """Durable writes per second with several in flight."""
 
     method: Method
     in_flight: int
@@ -56,11 +56,10 @@ class Rate(Struct, frozen=True):
 
 @contextmanager
 def scratch_directory(directory: Path) -> Generator[Path, None, None]:
-    """Make a directory of our own inside, so that it is on the same disk; removed afterwards.
+    """Create a temporary subdirectory, which is on the same disk, and remove it afterwards.
 
-    It is locked while it is used: whoever measures may be killed, and one that nobody has locked
-    is nobody's. The lock of an engine's directory does not tell, since `fusee disk-check`
-    measures without it.
+    It is locked while in use, so an unlocked one is known to be left over from a killed process.
+    The engine's directory lock cannot serve for this, because `fusee disk-check` does not take it.
     """
     while True:
         with tempfile.TemporaryDirectory(dir=directory, prefix=SCRATCH_PREFIX) as name:
@@ -75,15 +74,15 @@ def scratch_directory(directory: Path) -> Generator[Path, None, None]:
 
 
 def _lock_scratch(name: str) -> int:
-    """Return a descriptor that locks a new directory, -1 if it is gone.
+    """Lock a new scratch directory and return the descriptor, or -1 if the directory is gone.
 
-    Between its making and its locking it looks like one that was left behind.
+    Until it is locked, another process may remove it as abandoned.
     """
     try:
         fd = os.open(name, os.O_RDONLY)
     except FileNotFoundError:
         return -1
-    with suppress(OSError):  # A file system without locks, where no engine opens.
+    with suppress(OSError):  # The file system has no locks, so no engine can open on it.
         fcntl.flock(fd, fcntl.LOCK_EX)
     if os.path.exists(name):
         return fd
@@ -94,7 +93,7 @@ def _lock_scratch(name: str) -> int:
 def remove_abandoned(directory: Path) -> list[str]:
     """Remove scratch directories whose processes were killed; return their names.
 
-    One that cannot be removed, perhaps another user's, is left: it takes some space and no more.
+    One that cannot be removed, such as another user's, is skipped: it only wastes some space.
     """
     removed: list[str] = []
     for path in sorted(directory.glob(f"{SCRATCH_PREFIX}*")):
@@ -130,7 +129,7 @@ def measure_methods(
 def measure_rate(
     scratch: Path, method: Method, *, in_flight: int, writes: int, budget_ns: int
 ) -> Rate:
-    """Count durable writes a second with one thread for each write in flight."""
+    """Measure durable writes per second, with one thread for each write in flight."""
     with ExitStack() as open_probes:
         probes = [
             open_probes.enter_context(closing(_Probe(scratch / f"rate-{index}", method)))
@@ -152,7 +151,7 @@ def measure_rate(
 
 
 class _Probe:
-    """One scratch file and what its writes took."""
+    """One scratch file and the durations of the writes to it."""
 
     def __init__(self, path: Path, method: Method) -> None:
         self.method = method
@@ -161,7 +160,7 @@ class _Probe:
         self._put = put_of(method)
         self._fd = -1
         memory = aligned_memory(BLOCK_SIZE)
-        # Noise, so that no layer below gains by compressing it.
+        # Random data, so that no storage layer can compress it.
         memory[:] = os.urandom(BLOCK_SIZE)
         self._block = memoryview(memory)
         _fill(path)

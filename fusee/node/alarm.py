@@ -25,7 +25,7 @@ class Alarm:
     def __init__(
         self, loop: asyncio.AbstractEventLoop, clock: Clock, ring: Callable[[int], None]
     ) -> None:
-        """`ring` is told by how many nanoseconds the thread woke late."""
+        """`ring` receives the number of nanoseconds by which the thread woke late."""
         self._loop = loop
         self._clock = clock
         self._ring = ring

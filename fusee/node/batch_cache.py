@@ -1,8 +1,8 @@
-"""The newest decided batches in memory, for readers that pull them at their own pace.
+"""A cache of recently committed batches, from which readers pull at their own pace.
 
-The node's thread adds, any other reads. A dictionary makes that safe without a lock: each
-access is one step of the interpreter, and a batch never changes. Who is too late for it
-finds nothing, and has the log read instead.
+The node's thread adds batches, and any thread may read them. No lock is needed, because each
+dictionary access is atomic and batches are immutable. After a miss, the reader asks the node to
+read the log.
 """
 
 from __future__ import annotations
@@ -18,29 +18,29 @@ if TYPE_CHECKING:
     from fusee.vr.tail import LogTail
 
 READERS_MAX = 3
-"""The engine that folds, who feeds its store, and a store that is behind its queue."""
+"""The engine's run table, the run store's feeder, and a run store that is catching up."""
 
 
 class CommittedBatchCache:
-    """Up to 1,024 batches and 16 MiB, though always the last one."""
+    """Holds up to 1,024 batches and 16 MiB, and always the newest batch."""
 
     __slots__ = ("_by_op", "_bytes", "_first_op", "_loaded")
 
     def __init__(self) -> None:
         self._loaded: Sequence[dict[int, Batch]] = ()
-        """What the disk has given, a piece for each reader, newest first; replaced as a whole."""
+        """Batches read from disk: one range per reader, newest first. Replaced, never mutated."""
         self._by_op: dict[int, Batch] = {}
         self._first_op: int = 0
         self._bytes = 0
 
     def take(self, tail: LogTail, above_op: int, until_op: int) -> None:
-        """Keep what has been decided of a log, as far as its bodies are in memory."""
+        """Add the newly committed batches of a tail whose bodies are in memory."""
         for entry in tail.after(max(above_op, tail.base.op)):
             if entry.op <= until_op and entry.batch is not None:
                 self.add(entry.batch)
 
     def add(self, batch: Batch) -> None:
-        """Keep a batch that has been decided; they come by rising op, perhaps with gaps."""
+        """Add a committed batch. Ops must increase, but may have gaps."""
         by_op = self._by_op
         if not by_op:
             self._first_op = batch.op
@@ -50,21 +50,22 @@ class CommittedBatchCache:
             len(by_op) > DECIDED_BATCHES_MAX or self._bytes > WINDOW_BYTES_MAX
         ):
             if self._first_op not in by_op:
-                self._first_op = next(iter(by_op))  # A checkpoint may have skipped millions.
+                self._first_op = next(iter(by_op))  # A checkpoint may have skipped millions of ops.
             self._bytes -= len(by_op.pop(self._first_op).data)
             self._first_op += 1
 
     def keep_loaded(self, batches: Sequence[Batch]) -> None:
-        """Keep what the disk has given, in place of the piece that it continues.
+        """Add batches read from disk, replacing the range that they continue.
 
-        A store comes for its piece 50 ms later; an engine that catches up loads many meanwhile.
+        The run store fetches its range 50 ms later. An engine that is catching up loads many ranges
+        in that time, and must not evict it.
         """
         others = [piece for piece in self._loaded if batches[0].op - 1 not in piece]
         newest: dict[int, Batch] = {batch.op: batch for batch in batches}
         self._loaded = [newest, *others][:READERS_MAX]
 
     def read(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
-        """Return batches from one op on, without a gap; none where the first is not here."""
+        """Return consecutive batches from `from_op` on, or none if that op is not cached."""
         found: list[Batch] = []
         for op in range(from_op, until_op + 1):
             batch = self._by_op.get(op)

@@ -1,8 +1,8 @@
-"""What passes between the engine's seat and the node below it.
+"""The data that passes between the engine's thread and the node's thread.
 
-Upwards go numbers, downwards units of groups. A `NodeSnapshot` is a whole state, not an event:
-whoever is late sees the newest one only, so nothing queues, and it still finds in it, in this
-order, the last commit of the old reign, the role after it, and the role now (GN-3).
+The engine sends an `AppendRequest`, and the node publishes a `NodeSnapshot`. A snapshot is a
+complete state, not an event, so nothing queues up for a slow engine. The newest one still tells it
+the last commit of the old reign, the role after that reign, and the current role (GN-3).
 """
 
 from __future__ import annotations
@@ -22,53 +22,53 @@ if TYPE_CHECKING:
 
 
 class Reached(msgspec.Struct, frozen=True):
-    """How far a reign has come. Final once it has ended."""
+    """The commit position of a reign. It is final once the reign has ended."""
 
     reign: Reign
     committed: Ticket
-    """Everything at or below this survives."""
+    """All tickets up to this one are committed."""
     committed_op: OpNumber
-    """The batch that holds it; with no ticket yet, the last one that was inherited."""
+    """The batch that holds that ticket, or the last inherited batch if there is no ticket yet."""
 
 
 class NodeSnapshot(msgspec.Struct, frozen=True):
-    """Where a node stands."""
+    """The state of a node, as published to its engine."""
 
     reached: Reached
     """The newest reign, ended or not."""
     before: Reached
-    """The last reign but that one in which groups were appended."""
+    """The latest earlier reign in which the engine appended records."""
     following: Following
-    """The last role but leading."""
+    """The node's latest role as a backup."""
     leading: Leading | None
     decided_op: OpNumber
-    """How far the log is decided, by whomever."""
+    """The commit position of the log, under any primary."""
     whole_op: OpNumber
-    """How far the own disk holds what is decided: the run store may know no more (C-2)."""
+    """The last committed op on the local disk. The run store must not get ahead of it (C-2)."""
     ts_us: int
-    """Group time is not behind this."""
+    """A lower bound on the group's time."""
     begun_view: int = -1
-    """The last view that has begun on this node: it has the log of that view."""
+    """The last view that has begun on this node, which means that it has that view's log."""
     is_halted: bool = False
-    """Nothing is ordered for now: there is no quorum, or the lead is being handed over."""
+    """Whether new batches are on hold, for lack of a quorum or during a handover."""
     renewals: int = 0
-    """How often the right to act was renewed after it had run out; steps wait for that (GN-15)."""
+    """How often the right to act was renewed after it expired. Steps wait for this (GN-15)."""
     confirmed: int = 0
-    """Questions up to this one are answered by a quorum (Q-1)."""
+    """The highest token of `NodeHandle.confirm` that a quorum has confirmed (Q-1)."""
     loads: int = 0
-    """Counts what was read from the disk for the engine."""
+    """The number of disk reads completed for `NodeHandle.load`."""
     stopped: Stopped | None = None
     format_level: int = INITIAL_LEVEL
     """The level that the group has committed. It changes with an epoch, so with `following`."""
 
 
 def following_of(state: ReplicaState) -> Following:
-    """Return whom a replica follows while it does not lead."""
+    """Return the role of a replica while it is not the primary."""
     return Following(state.view, state.primary, not state.has_vote and state.was_member)
 
 
 def first_news(state: ReplicaState) -> NodeSnapshot:
-    """Return where a node stands that has read its log and heard nobody."""
+    """Return the snapshot of a node that has read its log and has not heard from any peer."""
     reached = Reached(Reign(0), Ticket(0), state.commit_op)
     return NodeSnapshot(
         reached=reached,
@@ -83,53 +83,53 @@ def first_news(state: ReplicaState) -> NodeSnapshot:
 
 
 class AppendRequest(msgspec.Struct, frozen=True):
-    """What was appended since the last one."""
+    """The groups of records that the engine has appended since its previous request."""
 
     reign: Reign
     groups: list[tuple[Ticket, ShardId, bytes]]
     size_bytes: int
     now_us: int
-    """Group time when it was handed over; no record in it is newer."""
+    """The group's time when the request was made. No record in it is newer."""
 
 
 class NodeHandle(Protocol):
-    """The node as the seat sees it. Everything is called on the engine's thread."""
+    """The node's interface for `ReplicatedCommitLog`. Call it on the engine's thread."""
 
     @property
     def may_act(self) -> tuple[Reign, int]:
-        """A reign, and until when (monotonic, ns) its primary has proof of a quorum."""
+        """A reign, and the monotonic time in ns until which its primary may start steps."""
         ...
 
     @property
     def time_bounds(self) -> TimeBounds:
-        """Between which times the own clock is believed, once this node leads (TM-2)."""
+        """The bounds within which this node, as primary, trusts its own clock (TM-2)."""
         ...
 
     @property
     def decided(self) -> CommittedBatchCache:
-        """Decided batches that are in memory."""
+        """The committed batches that are in memory."""
         ...
 
     def order(self, unit: AppendRequest) -> None:
-        """Take groups; one unit after the other."""
+        """Submit records for replication. Requests are handled in order."""
         ...
 
     def confirm(self, token: int) -> None:
-        """Ask a quorum whether this node still leads; see `NodeSnapshot.confirmed`."""
+        """Ask a quorum whether this node is still the primary. See `NodeSnapshot.confirmed`."""
         ...
 
     def load(self, from_op: OpNumber) -> None:
-        """Read decided batches that memory no longer keeps; see `NodeSnapshot.loads`."""
+        """Read committed batches from disk into the cache. See `NodeSnapshot.loads`."""
         ...
 
     def hand_over(self, slot: int | None) -> None:
-        """Let another member lead, if this one does; None is whoever is the least behind."""
+        """Hand over to a member, if this node is the primary. None picks the best successor."""
         ...
 
     def mark(self, now_us: int) -> None:
-        """Have the log marked with a time, once this node leads (C-1, RS-9)."""
+        """Append a checkpoint mark with this time, once this node is the primary (C-1, RS-9)."""
         ...
 
     def stop(self, error: BaseException | None) -> None:
-        """Let nothing commit here any more."""
+        """Stop the node permanently."""
         ...

@@ -1,9 +1,9 @@
-"""Between a node and the run store of its replica, which lives on a thread of its own.
+"""Run the checkpoint operations of a replica's run store off the node's thread.
 
     node ── duties ──> carry_out ── the store's thread ── outcomes ──> node.on_store
 
-The node's thread waits for nothing here: chunks are read and written, and stores built, in a thread
-that may take its time. One duty follows the other, so a store never sees two at once.
+Reading and writing chunks and building a store can be slow, and the node's thread must not wait for
+them. The operations ("duties") run one at a time.
 """
 
 from __future__ import annotations
@@ -36,53 +36,53 @@ if TYPE_CHECKING:
 
 
 class CheckpointConsumer(Protocol):
-    """What a run store does for other replicas, and with theirs. Every call may block.
+    """The run store's side of a checkpoint transfer. Every call may block.
 
-    Chunks are known by their blake2b-128. An error stops the replica.
+    Chunks are identified by their blake2b-128 hash. An exception stops the replica.
     """
 
     def export_chunks(self, checkpoint: Checkpoint) -> tuple[bytes, ...] | None:
-        """Return the hashes of a checkpoint's chunks, in order; None if it is not here any more.
+        """Return the hashes of a checkpoint's chunks in order, or None if it is no longer kept.
 
-        Any replica cuts the same checkpoint into the same chunks, of at most a batch's size.
+        Every replica cuts a checkpoint into the same chunks, each at most the size of a batch.
         """
         ...
 
     def read_chunk(self, checkpoint: Checkpoint, known: bytes) -> bytes | None:
-        """Return one of them; None if it is not here any more."""
+        """Return the chunk with the hash `known`, or None if it is no longer kept."""
         ...
 
     def collect(self, checkpoint: Checkpoint, chunks: tuple[bytes, ...]) -> frozenset[bytes]:
-        """Make ready to take these, and return those that are here already."""
+        """Prepare to receive these chunks, and return those that are already staged."""
         ...
 
     def stage(self, known: bytes, data: bytes) -> None:
-        """Keep a chunk, durably, beside the store in force."""
+        """Store a received chunk durably, without changing the current store."""
         ...
 
     def build(self, checkpoint: Checkpoint) -> bytes:
-        """Make a store of the chunks, durable and read back once; return its content id."""
+        """Build a durable store from the chunks, read it back, and return its content ID."""
         ...
 
     def distrust(self, checkpoint: Checkpoint) -> None:
-        """Take the store in force for damaged: a quorum holds something else there (C-18)."""
+        """Treat the current store as damaged: a quorum has other content at this mark (C-18)."""
         ...
 
     def install(self, checkpoint: Checkpoint) -> None:
-        """Go on with the store that was built: the superblock names it (`store_op`)."""
+        """Switch to the store that was built, which the superblock now names (`store_op`)."""
         ...
 
 
 class CheckpointStore(CheckpointConsumer, Protocol):
-    """The checkpoints of one replica, and what they need of others."""
+    """A `CheckpointConsumer` that the node's thread closes when it ends."""
 
     def close(self) -> None:
-        """Break off what is under way. Any thread."""
+        """Interrupt the operation in progress. May be called from any thread."""
         ...
 
 
 class CheckpointWorker:
-    """What a node has of its run store. All but `_work` belongs to the node's thread."""
+    """A node's link to its run store. All methods except `_work` run on the node's thread."""
 
     def __init__(
         self,
@@ -92,29 +92,30 @@ class CheckpointWorker:
         on_outcome: Callable[[StoreOutcome], None],
         on_failure: Callable[[BaseException], None],
     ) -> None:
-        """`run` calls something on the store's thread, `wake` on the node's, both in order."""
+        """`run` schedules a call on the store's thread, and `wake` on the node's. Both keep
+        order."""
         self._store = store
         self._run = run
         self._wake = wake
         self._on_outcome = on_outcome
         self._on_failure = on_failure
         self._asked: set[StoreDuty] = set()
-        """What others ask for: again and again while it is being answered."""
+        """The peers' reads in progress. Peers repeat their requests, and duplicates are skipped."""
         self._used_op: int | None = None
-        """Which store has last taken the place of the one in force; each is of a later op."""
+        """The op of the last store that was installed. Each new store has a higher op."""
 
     def made(self, store_op: int, checkpoint: Checkpoint) -> None:
-        """A store has come to a mark, unless another one has taken its place since."""
+        """Report that a store has reached a mark, unless that store has been replaced since."""
         if self._used_op in (None, store_op):
             self._on_outcome(Made(checkpoint))
 
     def ruined(self, store_op: int) -> None:
-        """A store is damaged or gone, unless another one has taken its place since (C-17)."""
+        """Report that a store is damaged or missing, unless it has been replaced since (C-17)."""
         if self._used_op in (None, store_op):
             self._on_outcome(Ruined(store_op))
 
     def carry_out(self, duties: Iterable[StoreDuty]) -> None:
-        """Have duties done. Their outcomes come later, never within this call."""
+        """Schedule duties. Their outcomes arrive later, never during this call."""
         for duty in duties:
             if duty in self._asked:
                 continue
@@ -128,7 +129,7 @@ class CheckpointWorker:
         try:
             outcome = do(self._store, duty)
         except BaseException as error:
-            failure = error  # The name of the clause ends with it.
+            failure = error  # Python unbinds `error` at the end of this clause.
             self._wake(lambda: self._on_failure(failure))
             return
         if outcome is not None:
@@ -140,7 +141,7 @@ class CheckpointWorker:
 
 
 def do(store: CheckpointConsumer, duty: StoreDuty) -> StoreOutcome | None:
-    """Carry out one duty here and now, and return its outcome."""
+    """Carry out one duty synchronously, and return its outcome."""
     checkpoint = duty.checkpoint
     match duty:
         case Collect():

@@ -1,4 +1,4 @@
-"""What an engine's log does by itself, in a group of one and of five: time, pressure, tickets."""
+"""What the standalone and the replicated commit log share: tickets, time and backpressure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class CommitLogBase:
-    """The part of `engine.commitlog.CommitLog` that asks nobody else."""
+    """The part of `fusee.engine.commit_log.CommitLog` that needs neither disk nor peers."""
 
     def __init__(self, clock: Clock, ts_us: int) -> None:
         self.stopped: Stopped | None = None
@@ -29,9 +29,9 @@ class CommitLogBase:
         self._is_slowed = False
         self.recent_us: int = ts_us
         self.batches_written: int = 0
-        """Grows with each flush."""
+        """The number of flushes so far."""
         self.bytes_flushed: int = 0
-        """How many bytes all flushes have carried."""
+        """The total size of all flushes."""
         self._use(Tickets())
         self._bytes_arrived = 0
         self._clock = clock
@@ -46,7 +46,7 @@ class CommitLogBase:
     def _use(self, tickets: Tickets) -> None:
         self.tickets = tickets
         self.append = tickets.append
-        """Append one group; see `CommitLog.append`. The tickets' own method: one call a turn."""
+        """See `CommitLog.append`. Bound directly to `tickets`, which saves a call per turn."""
 
     def listen(
         self,
@@ -54,19 +54,19 @@ class CommitLogBase:
         on_room: Callable[[], None],
         on_stop: Callable[[Stopped], None],
     ) -> None:
-        """Say who hears of commits, of a write that may follow one in flight, and of the end."""
+        """Set the callbacks for a commit, for room to write again, and for the log's stop."""
         self._on_commit = on_commit
         self._on_room = on_room
         self._on_stop = on_stop
 
     @property
     def appended(self) -> Ticket:
-        """The last ticket given out."""
+        """The last ticket issued."""
         return self.tickets.appended
 
     @property
     def committed(self) -> Ticket:
-        """Everything at or below this ticket survives."""
+        """All tickets up to this one are committed."""
         return self.tickets.committed
 
     @property
@@ -79,13 +79,13 @@ class CommitLogBase:
         return self.tickets.append_together(groups)
 
     def slow(self, is_slowed: bool) -> None:
-        """Let new work wait, or no more: the run store has fallen behind (RS-10), or caught up."""
+        """Hold back new work while the run store lags, or release it again (RS-10)."""
         self._is_slowed = is_slowed
         self.weigh()
         self._on_room()
 
     def weigh(self, arrived_bytes: int = 0) -> None:
-        """Judge anew how much work is taken; see `CommitLog.weigh`."""
+        """Recompute the backpressure. See `CommitLog.weigh`."""
         self._bytes_arrived += arrived_bytes
         uncommitted = self.tickets.bytes_uncommitted
         weight = uncommitted + self._bytes_arrived
@@ -98,7 +98,7 @@ class CommitLogBase:
             self.pressure = Pressure.STOP_STEPS
 
     def now_us(self) -> int:
-        """Group time: the wall clock, or the slowed time where that is behind what was recorded."""
+        """Return the group's time: the wall clock, or slowed time while that clock is behind."""
         now_us = self._clock.wall_us()
         if self._jumps.is_ahead or now_us - self.recent_us > JUMP_US:
             now_us = self._jumps.judge(now_us)
@@ -108,9 +108,9 @@ class CommitLogBase:
         return self._slowed_time_us()
 
     def _slowed_time_us(self) -> int:
-        """Go on from what was recorded, slower than the wall clock, which so catches up.
+        """Advance from the last recorded time at 15/16 speed, so that the wall clock catches up.
 
-        Held flat instead, one clock that ran an hour ahead and was corrected would stop every
+        If time stood still instead, correcting a clock that was an hour ahead would stall every
         sleep, timeout and retry for an hour.
         """
         now_ns = self._clock.monotonic_ns()
@@ -122,8 +122,8 @@ class CommitLogBase:
 
 
 def _nothing() -> None:
-    """Nobody waits for room."""
+    """Do nothing, because no engine is listening yet."""
 
 
 def _nobody_listens(_: object) -> None:
-    raise AssertionError("a node speaks before its engine listens")
+    raise AssertionError("the node reported an event before its engine was listening")

@@ -1,7 +1,7 @@
-"""What time it is for an engine in a group, and a word where clocks do not agree (TM-2).
+"""The time of an engine in a group, and a warning when the replicas' clocks disagree (TM-2).
 
-own wall clock ──look_at──> replica ──TimeBounds──> GroupClock ──> the engine's seat
-                               └──> ClockWatch: a warning, once
+The replicas exchange their wall clocks, from which the protocol derives `TimeBounds`. `GroupClock`
+keeps the engine's clock within those bounds.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 APART_NS_MIN = 1_000_000_000
-"""So long a clock has to be apart: a report that was long on its way looks so for a moment."""
+"""How long a clock must differ before a warning. A delayed message briefly looks like skew."""
 
 
 def look_at(clock: Clock, state: ReplicaState) -> None:
-    """Let a replica know what the wall clock says, so that it can tell others."""
+    """Store the wall clock's offset in the replica's state, which reports it to the peers."""
     state.clock_us = clock.wall_us() - clock.monotonic_ns() // 1000
 
 
 class GroupClock:
-    """Implements `base.clock.Clock`: the own clock, as far as the others agree with it."""
+    """A `fusee.base.clock.Clock` that keeps the local clock within the group's bounds."""
 
     def __init__(self, below: NodeHandle, clock: Clock) -> None:
         self._below = below
@@ -41,7 +41,7 @@ class GroupClock:
 
 
 class ClockWatch:
-    """Warns on a primary of each clock that is apart from the others, once until it is back."""
+    """On a primary, warns of each replica whose clock is skewed, once until it is corrected."""
 
     def __init__(self, state: ReplicaState) -> None:
         self._state = state
@@ -49,7 +49,7 @@ class ClockWatch:
         self._warned: set[int] = set()
 
     def look(self, now_ns: int) -> None:
-        """Called with every tick."""
+        """Compare the clocks. Call on every tick."""
         state = self._state
         if not (state.is_normal and state.is_primary):
             return
@@ -62,8 +62,8 @@ class ClockWatch:
             if now_ns - since_ns >= APART_NS_MIN and slot not in self._warned:
                 self._warned.add(slot)
                 LOGGER.warning(
-                    "the clock of replica %s is %.1f s %s those of its group: set it right, or its"
-                    " time does not count there",
+                    "the clock of replica %s is %.1f s %s those of its group; correct it. Until"
+                    " then, the group does not follow that clock",
                     state.table.members[slot].name,
                     abs(apart_us) / 1e6,
                     "ahead of" if apart_us > 0 else "behind",

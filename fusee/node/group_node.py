@@ -1,16 +1,16 @@
-"""The node of a group of replicas: binds a replica to its log, its peers and its engine.
+"""Drive one replica of a group: feed it inputs, and carry out its sends and writes.
 
     messages, ticks, connections ─┐            ┌─> transport     messages first,
-    units of groups ──────────────┼─> replica ─┤
-    ended duties ─────────────────┘            ├─> storage       then duties (N-1)
-                                               └─> publish       then what is new (GN-3)
+    append requests ──────────────┼─> replica ─┤
+    completed duties ─────────────┘            ├─> storage       then disk duties (N-1),
+                                               └─> publish       then a new snapshot (GN-3)
 
-A plain object: one input after the other, none of which waits or raises. What fails stops the
-node for good, once (GN-5, SD-6). Everything belongs to the thread that owns the log, but for
-what says "any thread". Rules: docs/internals/node.md.
+The node handles one input at a time, and its handlers neither wait nor raise. Any failure stops the
+node permanently and is reported once (GN-5, SD-6). Use it on the thread that owns the log, unless a
+docstring says "any thread". The rules are in docs/internals/node.md.
 
-After a routine input (N-16) the node only sends, writes and publishes commits. After any other
-input it takes a full look at role, members, store and timers.
+After a routine input (N-16), the node only sends, writes and publishes commits. After any other
+input, it also checks its role, the members, the run store and its timer.
 """
 
 from __future__ import annotations
@@ -57,20 +57,20 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 BATCHES_AHEAD = 2
-"""So many batches are on their way; what is appended meanwhile shares the next one (N-10)."""
+"""The most uncommitted batches. Records that arrive meanwhile share the next batch (N-10)."""
 LOAD_BYTES_MAX = 1 << 20
-"""So much the engine gets from the disk at a time: the node's thread has other things to do."""
+"""The most bytes read for the engine at a time, because the read blocks the node's thread."""
 ANNOUNCE_NS = 4_000_000
-"""When no batch follows a commit for so long, the primary announces it by a heartbeat."""
+"""If no batch follows a commit within this time, the primary announces it with a heartbeat."""
 FOLD_NS = 10_000_000
-"""While batches keep coming, a backup hands the commits to its engine so often (GN-13)."""
+"""While batches keep coming, a backup passes commits to its engine at this interval (GN-13)."""
 FLOW_NS = 50_000_000
-"""So long after a write has begun, a node waits for the commit or the next batch (GN-14)."""
+"""How long after the start of a write the node expects a commit or the next batch (GN-14)."""
 NOBODY_ACTS = (Reign(-1), 0)
 
 
 class GroupNode:
-    """Implements `io.peers.PeersOwner` below and `node.news.Below` above."""
+    """Implements `fusee.io.net.peers.PeersOwner`, and the operations of `NodeHandle`."""
 
     _transport: Transport
 
@@ -82,19 +82,19 @@ class GroupNode:
         publish: Callable[[NodeSnapshot], None],
         set_alarm: Callable[[int], None] = lambda due_ns: None,
     ) -> None:
-        """`set_alarm` asks for a call of `on_alarm` by a monotonic time, at the latest.
+        """`set_alarm` requests a call of `on_alarm` no later than the given monotonic time.
 
         A driver may instead call `on_tick` every few milliseconds.
         """
         self.may_act: tuple[Reign, int] = NOBODY_ACTS
-        """Any thread: a reign, and until when its primary has proof of a quorum (GN-4)."""
+        """Any thread: a reign, and the time until which its primary may start steps (GN-4)."""
         self.decided = CommittedBatchCache()
         self.watched = StatusTracker(state, clock)
         self.passing = HandoverPolicy(state, self.watched, clock)
         self.news: NodeSnapshot = first_news(state)
-        """What was published last."""
+        """The snapshot that was published last."""
         self._next: NodeSnapshot = self.news
-        """What is to be published when all that follows from an input is done."""
+        """The snapshot to publish once the current input is fully handled."""
         look_at(clock, state)
         self.replica = Replica(state)
         self._storage = storage
@@ -102,60 +102,60 @@ class GroupNode:
         self._publish = publish
         self._set_alarm = set_alarm
         self._flow_ends_ns = 0
-        """Until then batches count as flowing, and a steady node ticks only once a heartbeat."""
+        """Until this time batches count as flowing, and a steady node ticks once per heartbeat."""
         self._tickets = Tickets()
         self._now_us = 0
         self._ended: deque[Duty] = deque()
-        """Duties that ended while something else was handled: a storage may end them at once."""
+        """Duties that completed while another input was being handled, as inline writes do."""
         self._is_working = False
         self._sealing = IdleSealer(storage, self.stop)
         self._scrubbing = LogScrubber(storage, self.replica)
         self._lag = LagMeter()
         self._asked = 0
-        """The newest question that no quorum could be asked yet."""
+        """The newest confirmation token that could not be sent to the backups yet."""
         self._known = state.table, state.guests
-        """Whom the transport speaks with."""
+        """The member table and guests that the transport knows."""
         self._wishes = PendingReconfigs(self.replica)
         self._wants_mark = False
         self.store: CheckpointWorker | None = None
-        """To the run store, where there is one; else this member has no checkpoints."""
+        """The link to the run store. Without one, this member has no checkpoints."""
         self._wanted: OpNumber | None = None
-        """What the engine would read and the disk could not give yet."""
+        """The op that the engine wants to load and that the disk could not supply yet."""
 
     @property
     def time_bounds(self) -> TimeBounds:
-        """Any thread: between which times the engine's clock is believed (TM-2)."""
+        """Any thread: the bounds within which the engine's clock is trusted (TM-2)."""
         return self.replica.state.time_bounds
 
     # ------------------------------------------------------------ inputs
 
     def start(self, transport: Transport) -> None:
-        """The log has been read: join the group."""
+        """Join the group. Call this after the log has been recovered."""
         self._transport = transport
         self._handle(Cause.STARTED, self.replica.on_recovered)
 
     def on_message(self, slot: int, message: AnyMessage) -> None:
-        """A member has said something."""
+        """Handle a message from a member."""
         self.watched.heard_ns[slot] = self._clock.monotonic_ns()
         self._handle(Cause.OTHERS, self.replica.on_message, slot, message)
 
     def on_connected(self, slot: int) -> None:
-        """A member can be spoken to."""
+        """Handle a new connection to a member."""
         self.watched.connected.add(slot)
-        self._flow_ends_ns = 0  # It may have missed the batch that everything waits for.
+        self._flow_ends_ns = 0  # The member may have missed a batch that needs its ack.
         self._handle(Cause.OTHERS, self.replica.on_connected, slot)
 
     def on_disconnected(self, slot: int) -> None:
-        """The connection to a member has ended: a hint that it is dead (N-11)."""
+        """Handle a lost connection, which is a hint that the member has died (N-11)."""
         self.watched.connected.discard(slot)
         self._handle(Cause.CONNECTION_LOST, self.replica.on_disconnected, slot)
 
     def on_failure(self, error: BaseException) -> None:
-        """Something on this thread has raised."""
+        """Stop the node because of an exception on its thread."""
         self.stop(error)
 
     def on_alarm(self, late_ns: int) -> bool:
-        """The alarm has rung, `late_ns` later than it was set for. Return whether it was a tick.
+        """Handle the alarm, which rang `late_ns` late. Return whether this was a full tick.
 
         While batches flow they carry the commits, so the node ticks only once a heartbeat (GN-14).
         """
@@ -171,9 +171,9 @@ class GroupNode:
         return False
 
     def on_tick(self, late_ns: int = 0) -> None:
-        """Time has passed, and every ready socket has been read (GN-6).
+        """Check the timeouts. Call this only after every ready socket has been read (GN-6).
 
-        `late_ns` is by how much the thread has woken later than it meant to.
+        `late_ns` is how much later than planned the thread woke.
         """
         state = self.replica.state
         cause = Cause.NO_QUORUM if state.is_primary and state.is_normal else Cause.SILENCE
@@ -186,55 +186,58 @@ class GroupNode:
             self.load(self._wanted)
 
     def order(self, unit: AppendRequest) -> None:
-        """Order groups of the reign that goes on; those of an ended one are void (GN-2)."""
+        """Replicate the engine's records. A request from an ended reign is dropped (GN-2)."""
         self._handle(Cause.OTHERS, self._take_unit, unit)
 
     def confirm(self, token: int) -> None:
-        """Ask a quorum whether this node still leads. Tokens rise; the newest speaks for all."""
+        """Ask a quorum whether this node is still primary. A token also confirms all lower ones."""
         self._handle(Cause.OTHERS, self._ask, token)
 
     def load(self, from_op: OpNumber) -> None:
-        """Read decided batches from the log; again with each tick while they cannot be read."""
+        """Read committed batches from the log into the cache, retrying on each tick if needed."""
         self._handle(Cause.OTHERS, self._load, from_op)
 
     def hand_over(self, slot: int | None) -> None:
-        """Let a member lead, None the least behind: when all is committed, or in 200 ms (SD-4)."""
+        """Hand over to a member once all batches are committed, or after 200 ms (SD-4).
+
+        None picks the best successor.
+        """
         self._handle(Cause.HANDOVER, self._aim, slot)
 
     def mark(self, now_us: int) -> None:
-        """Mark the log, once this node leads (C-1)."""
+        """Append a checkpoint mark, once this node is the primary (C-1)."""
         self._handle(Cause.OTHERS, self._want_mark, now_us)
 
     def on_store(self, outcome: StoreOutcome) -> None:
-        """The run store has come to a mark, or has done what was asked of it."""
+        """Handle a mark that the run store has reached, or the outcome of a store duty."""
         self._handle(Cause.OTHERS, self.replica.on_store, outcome)
 
     def change(
         self, members: tuple[Member, ...], then: Callable[[bool], object], level: int = 0
     ) -> None:
-        """Have other members, or a higher format level.
+        """Request a new member table or a higher format level.
 
-        `then` is called with True once the group has decided so (M-11).
-        With False if this node does not lead, or no more, or is to have others already.
+        `then` receives True once the group has committed the change (M-11). It receives False if
+        this node is not or no longer the primary, or if a different change is pending.
         """
         self._handle(Cause.OPERATOR, self._wish, members, level, then)
 
     def withdraw(self, members: tuple[Member, ...]) -> None:
-        """Wish for these members no more (M-12)."""
+        """Withdraw the pending change to these members (M-12)."""
         self._handle(Cause.OPERATOR, self.replica.forgo, members)
 
     def leave_view(self, view: int) -> None:
-        """Ask the others to leave a view, as if its primary were gone; a quorum must agree."""
+        """Ask for a view change, as if the view's primary had failed. A quorum must agree."""
         state = self.replica.state
         if state.view == view and not state.is_primary:
             self._handle(Cause.OPERATOR, self.replica.suspect)
 
     def stop(self, error: BaseException | None) -> None:
-        """Nothing will ever commit here again. Idempotent."""
+        """Stop the node permanently. Idempotent."""
         if self.news.stopped is not None:
             return
         if isinstance(error, EngineStopped) and error.cause is not None:
-            error = error.cause  # The log had failed while nobody waited for it.
+            error = error.cause  # The log failed earlier, during an internal write.
         self.may_act = NOBODY_ACTS
         self.watched.is_leading = False
         self.watched.stopped = repr(error) if error is not None else "closed"
@@ -242,10 +245,10 @@ class GroupNode:
         self._publish(self.news)
         self._wishes.end(is_done=False)
 
-    # ------------------------------------------------------------ handling them
+    # ------------------------------------------------------------ handling an input
 
     def _handle(self, cause: Cause, handler: Callable[..., Ready], *values: Any) -> None:
-        """Let a handler have one input, and do all that follows from it."""
+        """Pass one input to a handler, and carry out everything that follows from it."""
         if self.news.stopped is not None:
             return
         try:
@@ -255,10 +258,10 @@ class GroupNode:
                 self._go_on()
                 self._is_working = False
         except BaseException as error:
-            self.stop(error)  # S-8: what has failed once is not believed again.
+            self.stop(error)  # After a failure, the node's state cannot be trusted (S-8).
 
     def _go_on(self) -> None:
-        """Handle what ended meanwhile, order what waits, then say what is new."""
+        """Handle completed duties, propose waiting records, then publish the new snapshot."""
         replica, state = self.replica, self.replica.state
         while self.news.stopped is None:
             if self._ended:
@@ -290,7 +293,7 @@ class GroupNode:
         return True
 
     def _carry_out(self, ready: Ready, cause: Cause) -> None:
-        """Do what the replica owes: messages first, then what changes the disk (N-1)."""
+        """Carry out the replica's output: first the messages, then the disk duties (N-1)."""
         leading = self._next.leading
         if not ready.is_routine:
             self._look(cause)
@@ -304,7 +307,7 @@ class GroupNode:
             self._submit(ready.write)
 
     def _submit(self, duty: Duty) -> None:
-        """Begin a write, and have the alarm ring if no other one follows soon."""
+        """Start a write, and set the alarm in case no other write follows soon."""
         if self.news.stopped is None:
             now_ns = self._sealing.wrote_ns = self._clock.monotonic_ns()
             self._flow_ends_ns = now_ns + FLOW_NS
@@ -312,7 +315,7 @@ class GroupNode:
             self._storage.submit(duty, partial(self._done, duty))
 
     def _carry_out_rest(self, ready: Ready, cause: Cause) -> None:
-        """Do all but the messages of an input that was not routine, and plan the next tick."""
+        """Carry out a non-routine input's output other than messages, and plan the next tick."""
         for duty in ready.duties:
             self._submit(duty)
         if ready.fault:
@@ -329,7 +332,7 @@ class GroupNode:
         self._set_alarm(min(tick_ns, self._sealing.due_ns))
 
     def _look_at_members(self) -> None:
-        """What was sent until now was meant for the members of the last table."""
+        """Pass a new member table to the transport, after the messages for the old one are sent."""
         state = self.replica.state
         if self._known != (state.table, state.guests):
             self._known = state.table, state.guests
@@ -337,7 +340,7 @@ class GroupNode:
         self._wishes.look()
 
     def _done(self, duty: Duty, error: BaseException | None) -> None:
-        """A duty has ended, perhaps while it was submitted."""
+        """Handle a completed duty. An inline write calls this from within `submit`."""
         if error is not None:
             self.stop(error)
         elif self._is_working:
@@ -353,7 +356,7 @@ class GroupNode:
             and self.replica.can_propose
         )
 
-    # ------------------------------------------------------------ the engine's wishes
+    # ------------------------------------------------------------ requests from the engine
 
     def _take_unit(self, unit: AppendRequest, now_ns: int) -> Ready:
         leading = self._next.leading
@@ -369,7 +372,7 @@ class GroupNode:
     def _ask(self, token: int, now_ns: int) -> Ready:
         self._asked = 0
         if self._next.leading is None:
-            return Ready()  # The role is the answer.
+            return Ready()  # The engine learns from its role that it is not the primary.
         ready = self.replica.read(token, now_ns)
         if ready is None:
             self._asked = token
@@ -397,7 +400,7 @@ class GroupNode:
             self._next = replace(self._next, loads=self._next.loads + 1)
         return Ready() if found else self._scrubbing.look_at(from_op, now_ns)
 
-    # ------------------------------------------------------------ what is new
+    # ------------------------------------------------------------ updating the snapshot
 
     def _tick(self, late_ns: int, now_ns: int) -> Ready:
         state = self.replica.state
@@ -406,17 +409,18 @@ class GroupNode:
         look_at(self._clock, state)
         self._sealing.look(now_ns)
         if self.news.stopped is not None:
-            return Ready()  # The seal has failed, and nothing may be sent any more (GN-5).
+            return Ready()  # The seal has failed, so nothing more may be sent (GN-5).
         return self.replica.on_tick(now_ns, late_ns)
 
     def _release_commits(self, now_ns: int) -> Ready:
-        """Let the engine of a backup have the commits that routine inputs have gathered."""
+        """Pass the commits that routine inputs have accumulated to a backup's engine."""
         if self.replica.state.commit_op > self._next.decided_op:
             self._take_decided(None)
         return Ready(is_routine=True)
 
     def _look(self, cause: Cause) -> None:
-        """After each input that was not routine: commits, then the role (GN-3)."""
+        """Update the snapshot after a non-routine input: first the commits, then the role
+        (GN-3)."""
         state, leading = self.replica.state, self._next.leading
         self.watched.look(cause)
         if leading is not None:
@@ -440,15 +444,15 @@ class GroupNode:
             state.is_steady = False
 
     def _renew_right(self, reign: Reign) -> None:
-        """Let the right to act follow the quorum's answers (GN-4)."""
+        """Extend the right to act according to the quorum's latest answers (GN-4)."""
         state, before_ns = self.replica.state, self.may_act[1]
         self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
-        # The clock is read last: until the line above, the engine may have seen the old right end.
+        # Read the clock last: until the line above, the engine may have seen the old right expire.
         if before_ns <= self._clock.monotonic_ns() < self.may_act[1]:
             self._next = replace(self._next, renewals=self._next.renewals + 1)
 
     def _lose(self) -> None:
-        """The reign is over: what was not committed in it is unknown, for ever (GN-2)."""
+        """End the reign. The outcome of its uncommitted tickets stays unknown (GN-2)."""
         self.may_act = NOBODY_ACTS
         self.passing.target = None
         if self._tickets.appended:
@@ -473,7 +477,7 @@ class GroupNode:
         self._next = news
 
     def _take_role(self) -> Leading | None:
-        """Lead only once a quorum follows, and all that was inherited is committed (GN-1)."""
+        """Lead only once a quorum follows and all inherited batches are committed (GN-1)."""
         state, news = self.replica.state, self._next
         if news.following != (following := following_of(state)):
             self._next = news = replace(
@@ -484,7 +488,7 @@ class GroupNode:
         is_primary = state.is_normal and state.is_primary and is_followed(state)
         if not is_primary or state.commit_op < state.barrier_op:
             return None
-        assert state.head_op == state.barrier_op, "nobody orders before the engine leads"
+        assert state.head_op == state.barrier_op, "a batch was proposed before the engine led"
         if self.passing.passes_on():
             return None
         reign = Reign(state.view)

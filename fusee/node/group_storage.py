@@ -13,37 +13,37 @@ if TYPE_CHECKING:
 
 
 class GroupStorage(Protocol):
-    """One member's log and superblock. Belongs to the node's thread."""
+    """The log and superblock of a replica in a group. Use it on the node's thread."""
 
     def submit(self, duty: Duty, on_done: Callable[[BaseException | None], None]) -> None:
         """Make a duty durable, then call `on_done` on the node's thread, with the error if any.
 
-        A replica has one duty of each kind under way, and may have several kinds. Their effects
-        come in the order in which they were submitted. After an error nothing more is durable.
+        A replica has at most one duty of each kind in progress. Duties take effect in the order of
+        submission. After an error, nothing more becomes durable.
         """
         ...
 
     def read(self, asked: ReadLog) -> Sequence[Batch]:
-        """Return what can be read now of what a member asked for."""
+        """Return the readable batches among those that a peer requested."""
         ...
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> Sequence[Batch]:
-        """Return durable batches for this member's own engine, at least one if it can be read."""
+        """Return durable batches for the local engine, at least one if the first is readable."""
         ...
 
     def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
-        """Read some of the log from an op on, to see whether it still can be read (H-5).
+        """Read a part of the log, starting at an op, to check that it is still readable (H-5).
 
-        Return where to go on, 0 at the end. With a batch that cannot be read that is the same
-        place, until it has been rewritten and all up to it.
+        Return the op at which to continue (0 at the end), and an unreadable batch if one was found.
+        The position then does not advance until that batch and those before it are repaired.
         """
         ...
 
     @property
     def wants_seal(self) -> bool:
-        """Whether nothing is under way, and what is durable has no witness yet (S-7)."""
+        """Whether the log is idle, and no later frame witnesses its last batch yet (S-7)."""
         ...
 
     def submit_seal(self, on_done: Callable[[BaseException | None], None]) -> None:
-        """Write a witness of everything that is durable."""
+        """Write a seal, which proves that all earlier frames were durable."""
         ...

@@ -1,4 +1,4 @@
-"""Who leads next, and when a member gives the lead away by itself (GN-8, GN-10)."""
+"""Choose the next primary, and decide when a primary hands over by itself (GN-8, GN-10)."""
 
 from __future__ import annotations
 
@@ -10,31 +10,32 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 HANDOVER_NS_MAX = 200_000_000
-"""So long a handover waits until everything ordered is committed."""
+"""How long a handover waits for all proposed batches to commit."""
 PASS_NS = 10_000_000_000
-"""A lead that comes back so soon has nobody else to go to."""
+"""The least time between two automatic handovers, so that the primary role does not bounce."""
 HUNG_NS = 5_000_000_000
-"""A disk hangs for which everything has waited so long (N-8), and that has written nothing."""
+"""The disk counts as hung after blocking new batches for this long without progress (N-8)."""
 
 
 class HandoverPolicy:
-    """One member's view of its successors. Belongs to the node's thread."""
+    """The handover decisions of one replica. Use it on the node's thread."""
 
     def __init__(self, state: ReplicaState, watched: StatusTracker, clock: Clock) -> None:
         self.target: tuple[int, int] | None = None
-        """Who is to lead next, and until when this primary waits for its commits first."""
+        """The successor's slot, and until when this primary first waits for its commits."""
         self._state = state
         self._watched = watched
         self._clock = clock
         self._passed_ns = -PASS_NS
         self._durable_op = state.durable_op
         self._disk_waited_ns: int | None = None
-        """Since when nothing can be ordered because the own disk stays at that op."""
+        """Since when the local disk has been stuck at `_durable_op` and has blocked new batches."""
 
     def best(self) -> int:
-        """Return who should lead next: whoever can be spoken to, has room, and misses the least.
+        """Return the best successor, or this replica's own slot if it has no peers.
 
-        Among equals the next in line: no view is skipped for it. Itself where it is alone.
+        Members rank by being connected, then by being able to take work, then by log length. A tie
+        goes to the next in line, so that no view is skipped.
         """
         state = self._state
 
@@ -46,19 +47,20 @@ class HandoverPolicy:
         return max(state.others, key=rank, default=state.slot)
 
     def _can_take_work(self, slot: int) -> bool:
-        """Whether a member has room, and not so much to catch up with that all would wait."""
+        """Return whether a member has free space and is not so far behind that commits would
+        wait."""
         state = self._state
         near_op = state.commit_op - state.limits.window_batches
         return slot in state.roomy and state.durable.get(slot, 0) >= near_op
 
     def aim(self, slot: int | None) -> None:
-        """Hand the lead over to a member, None for the best one, as soon as may be (SD-4)."""
+        """Plan a handover to a member, or with None to the best successor (SD-4)."""
         slot = self.best() if slot is None else slot
         if slot in self._state.others:
             self.target = (slot, self._clock.monotonic_ns() + HANDOVER_NS_MAX)
 
     def take_target(self) -> int | None:
-        """Return, once, who is to lead now: everything is committed, or it has taken too long."""
+        """Return the successor, once, when all batches are committed or the wait has timed out."""
         if self.target is None:
             return None
         (slot, until_ns), state = self.target, self._state
@@ -68,23 +70,23 @@ class HandoverPolicy:
         return slot
 
     def passes_on(self) -> bool:
-        """Whether the lead that this member has just got goes to another one at once."""
+        """Return whether this newly elected primary hands over at once, as a drained one does."""
         is_unwilling = self._watched.is_drained and bool(self._state.others)
         if self.target is None and is_unwilling and self._may_pass():
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None
 
     def note_stuck(self, is_stuck: bool) -> None:
-        """The engine says whether its run store is a burden; a primary hears it with each ack."""
+        """Record whether the run store is stuck. A backup reports this with each ack."""
         self._state.is_store_stuck = is_stuck
 
     @property
     def burden(self) -> str:
-        """Why this replica had better follow; empty where it may as well lead."""
+        """Why this replica should not be the primary, or "" if it is healthy."""
         if self._state.is_full:
             return "the disk of this replica is nearly full"
         if self._state.checkpoints.fetch is not None:
-            return "this replica lacks what only the run store of another one has"
+            return "this replica is waiting for a copy of another replica's run store"
         if self._state.is_store_stuck:
             return "the run store of this replica cannot be written"
         since_ns = self._disk_waited_ns
@@ -93,9 +95,9 @@ class HandoverPolicy:
         return ""
 
     def fitter(self) -> int | None:
-        """Return who is to lead instead of this primary, which has a burden; None for nobody.
+        """Return the successor if this primary is unhealthy and a backup is not, else None.
 
-        Where nobody is better off the lead stays, and nowhere does it come and go.
+        It returns a successor at most once in `PASS_NS`.
         """
         self._look_at_disk()
         if not (self._watched.is_leading and self.burden):
@@ -105,7 +107,8 @@ class HandoverPolicy:
         return slot if is_better and self._may_pass() else None
 
     def _look_at_disk(self) -> None:
-        """A write that hangs says nothing, and heartbeats go on: so the time tells."""
+        """Track how long the disk has stalled. A hung write raises no error and stops no
+        heartbeat."""
         state = self._state
         is_waited_for = state.head_op - state.durable_op >= state.limits.lag_batches
         if not is_waited_for or state.durable_op != self._durable_op:
@@ -114,7 +117,7 @@ class HandoverPolicy:
             self._disk_waited_ns = self._clock.monotonic_ns()
 
     def _may_pass(self) -> bool:
-        """Whether the lead was not passed on a moment ago; from now on it was."""
+        """Return whether an automatic handover is allowed now, and if so, record its time."""
         now_ns = self._clock.monotonic_ns()
         if now_ns < self._passed_ns + PASS_NS:
             return False

@@ -12,11 +12,11 @@ if TYPE_CHECKING:
     from fusee.node.group_storage import GroupStorage
 
 SEAL_NS: Final = 50_000_000
-"""Nothing was written for so long."""
+"""How long the log must be idle before it is sealed."""
 
 
 class IdleSealer:
-    """Looks at one log, with every tick of its node."""
+    """Seals an idle log, so that recovery can prove that its last batch was durable (S-7)."""
 
     def __init__(self, storage: GroupStorage, stop: Callable[[BaseException], None]) -> None:
         self._storage = storage
@@ -26,11 +26,11 @@ class IdleSealer:
 
     @property
     def due_ns(self) -> int:
-        """When the log is to be sealed, if nothing more is written."""
+        """When to seal the log if nothing more is written."""
         return self.wrote_ns + SEAL_NS if self._storage.wants_seal else FOREVER_NS
 
     def look(self, now_ns: int) -> None:
-        """Seal the log if it is time."""
+        """Seal the log if that is due. Call on every tick."""
         if now_ns >= self.due_ns:
             self.wrote_ns = now_ns
             self._storage.submit_seal(self._sealed)

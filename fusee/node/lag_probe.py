@@ -20,7 +20,7 @@ thread has woken, and would be on time beside any number of them."""
 
 
 class LagProbe:
-    """Times a few short sleeps of the node's loop. It costs nothing while nobody asks."""
+    """Times a few short sleeps of the node's loop on demand, to admit sync steps (ST-10)."""
 
     def __init__(
         self, node_loop: asyncio.AbstractEventLoop, wake_node: Wake, wake_engine: Wake, clock: Clock

@@ -1,10 +1,10 @@
-"""The node of a group of one: binds a replica to its log, and gives the engine its tickets.
+"""The commit log of a standalone engine: turns appended records into batches on one disk.
 
     append -> Tickets ─┐ flush (end of a loop iteration)
                        └─> on_groups -> Batch -> storage ─> on_written -> commit -> ticket
 
-The owner is the application's own loop: every method is called there. A flush takes
-everything appended since the last one; one write is in flight at a time.
+Call every method on the application's loop. A flush takes everything appended since the previous
+one, and one write is in flight at a time.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _NO_PRESSURE = Pressure.NONE
 
 
 class LocalNode(CommitLogBase):
-    """Implements `engine.commitlog.CommitLog` over one replica."""
+    """Implements `fusee.engine.commit_log.CommitLog` with a quorum of one disk."""
 
     may_act_until_ns = FOREVER_NS
 
@@ -46,7 +46,7 @@ class LocalNode(CommitLogBase):
         self._durable_op = self._writing_op = state.durable_op
         self._writing: Batch | None = None
         self._decided = CommittedBatchCache()
-        """The newest ones, for who follows the commits."""
+        """The newest committed batches, for `read`."""
         self._witnessed_op = state.commit_op
         self.committed_op = state.commit_op
         """The last batch that is committed."""
@@ -66,7 +66,7 @@ class LocalNode(CommitLogBase):
             return found
         return [b for b in self.storage.read(from_op, bytes_max) if b.op <= committed_op]
 
-    # ------------------------------------------------------------ the owner's duties
+    # ------------------------------------------------------------ called by the runtime
 
     @property
     def can_flush(self) -> bool:
@@ -74,7 +74,7 @@ class LocalNode(CommitLogBase):
         return bool(self.tickets.waiting) and not self.busy
 
     def flush(self) -> bool:
-        """Write what waits as one batch, if nothing is in flight; return whether it did."""
+        """Write the waiting records as one batch, unless busy. Return whether a write started."""
         tickets = self.tickets
         if tickets.bytes_waiting > WINDOW_BYTES_MAX:
             self.weigh()
@@ -85,9 +85,9 @@ class LocalNode(CommitLogBase):
         return True
 
     def mark(self) -> bool:
-        """Write a mark, by which the run store deletes old runs (RS-9); say whether it did.
+        """Write a mark, at which the run store deletes expired runs (RS-9).
 
-        Not while a write is in flight.
+        Return False, and write nothing, while another write is in flight.
         """
         if self.busy:
             return False
@@ -98,7 +98,7 @@ class LocalNode(CommitLogBase):
 
     def _marked(self, error: BaseException | None) -> None:
         self._written(error)
-        self._on_room()  # Nobody else would look at it.
+        self._on_room()  # A mark has no ticket, so no commit callback wakes the engine.
 
     def _write(self, batch: Batch, on_done: Callable[[BaseException | None], None]) -> None:
         self.batches_written += 1
@@ -116,7 +116,7 @@ class LocalNode(CommitLogBase):
         batch, self._writing = self._writing, None
         assert batch is not None
         self._decided.add(batch)
-        # What waits for the pressure to fall is woken too, though nothing waits to be written.
+        # Under backpressure, wake the blocked callers even if nothing is waiting to be written.
         was_pressed = self.pressure is not _NO_PRESSURE
         if on_written(self.state, op):
             self.committed_op = self.state.commit_op
@@ -133,14 +133,14 @@ class LocalNode(CommitLogBase):
         return self._witnessed_op < self._writing_op
 
     def seal_if_idle(self) -> bool:
-        """Write a seal when the last batch has no witness yet (S-7); return whether it did.
+        """Write a seal if the last batch has no witness yet (S-7). Return whether it did.
 
-        False also where one is due that has no place yet; see `needs_seal`.
+        The result is also False if the log has no room for the seal yet. See `needs_seal`.
         """
         if self.busy or not self.needs_seal:
             return False
         durable_op = self._durable_op
-        self.busy = True  # Before the seal, which may be written when `submit_seal` returns.
+        self.busy = True  # Set this first, because the seal may complete within `submit_seal`.
         if not self.storage.submit_seal(durable_op, self._sealed):
             self.busy = False
             return False
@@ -156,8 +156,8 @@ class LocalNode(CommitLogBase):
             self._on_room()
 
     def stop(self, reason: BaseException | None) -> None:
-        """Nothing will ever commit here again."""
+        """Stop the log permanently."""
         if self.stopped is None:
             self.stopped = Stopped(reason)
-            self.busy = True  # For ever: nothing is written after a failure.
+            self.busy = True  # It stays set, so that nothing is written after a failure.
             self._on_stop(self.stopped)

@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee.node")
 LOOK_NS: Final = 1_000_000_000
-"""So often some of the log is read: 4 GiB, the longest log, within a day."""
+"""The interval between reads. It covers the longest log, 4 GiB, within a day."""
 
 
 class LogScrubber:
-    """Reads 128 KiB of one log each second."""
+    """Rereads the log at 128 KiB per second, to find damage before the data is needed (H-5)."""
 
     def __init__(self, storage: GroupStorage, replica: Replica) -> None:
         self._storage = storage
@@ -28,7 +28,7 @@ class LogScrubber:
         self._is_told = False
 
     def look(self, now_ns: int) -> Ready:
-        """Read on if it is time."""
+        """Read the next part if that is due, and start repairing any damage."""
         if now_ns < self.due_ns:
             return Ready()
         self.due_ns = now_ns + LOOK_NS
@@ -37,9 +37,9 @@ class LogScrubber:
         return self._mend(lost, now_ns)
 
     def look_at(self, op: int, now_ns: int) -> Ready:
-        """The engine waits for a batch, and the disk does not give it."""
+        """Check for damage at a batch that the engine needs and the disk did not return."""
         if op <= self._replica.state.checkpoints.own.op:
-            return Ready()  # The log has let go of it: the engine gets another store.
+            return Ready()  # A checkpoint covers the batch, so the engine gets a new store.
         return self._mend(self._storage.look_through(op)[1], now_ns)
 
     def _mend(self, lost: BatchId | None, now_ns: int) -> Ready:
@@ -48,8 +48,8 @@ class LogScrubber:
         if not self._is_told:
             self._is_told = True
             LOGGER.warning(
-                "batch %d of the log, and perhaps others, can be read no more: its disk has damage."
-                " They are written again as soon as memory or another replica has them",
+                "batch %d of the log, and perhaps others, can no longer be read because the disk"
+                " is damaged. They will be rewritten from memory or from another replica",
                 lost.op,
             )
         return self._replica.on_lost(lost, now_ns)

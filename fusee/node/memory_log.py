@@ -1,7 +1,6 @@
-"""The log of `:memory:`: the same replica on a device whose write completes at once.
+"""The log of a `:memory:` engine, whose writes complete at once.
 
-Nothing of it survives the process. It keeps what the run store lacks, which is built of it like any
-other, some moments later.
+Nothing survives the process. The log keeps each batch only until the run store has applied it.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class MemoryLog:
-    """Implements `node.storage.Storage`."""
+    """Implements `fusee.node.storage.Storage`."""
 
     is_instant = True
 
@@ -30,19 +29,19 @@ class MemoryLog:
     def submit(
         self, batch: Batch, durable_op: int, on_done: Callable[[BaseException | None], None]
     ) -> None:
-        """Take a batch; it is as durable as it will ever be."""
+        """Accept a batch, and report it as written at once."""
         if self._store is not None:
             self._let_go(self._store.applied_op)
             self._lacking.append(batch)
         on_done(None)
 
     def submit_seal(self, durable_op: int, on_done: Callable[[BaseException | None], None]) -> bool:
-        """Nothing to witness: nothing survives."""
+        """Complete at once: a log that is never recovered needs no seal."""
         on_done(None)
         return True
 
     def read(self, from_op: int, bytes_max: int) -> list[Batch]:
-        """Return what the store lacks; it is the only one who asks."""
+        """Return batches that the run store has not applied yet. It is the only reader."""
         found: list[Batch] = []
         if self._store is not None:
             self._let_go(self._store.applied_op)

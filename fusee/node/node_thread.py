@@ -1,16 +1,16 @@
-"""The node's thread: a loop of its own for the network, the protocol and the log of one replica.
+"""The node's thread: a separate event loop for one replica's network, protocol and log.
 
-    thread = NodeThread(me, open_log, surroundings, wake_loop(application_loop))
+    thread = NodeThread(me, open_log, environment, wake_loop(application_loop))
     port = await thread.open("10.0.0.1", 7001)
     thread.call({1: ("10.0.0.2", 7001), ...})
-    seat = Seat(thread, thread.news, clock)
-    thread.attach(seat.hear)
+    log = ReplicatedCommitLog(thread, thread.snapshot, clock)
+    thread.attach(log.on_snapshot)
     ...
     thread.close()
 
-Between the two threads things are published first and rung for second (`fusee.io.host.wakeup`):
-units of groups go down, the newest `NodeSnapshot` comes up. Neither waits for the other. Rules GN-3
-to GN-6, docs/internals/node.md.
+The engine's thread sends an `AppendRequest`, and this thread publishes the newest `NodeSnapshot`.
+Each publishes first and then wakes the other (`fusee.io.host.wakeup`), and neither waits. See rules
+GN-3 to GN-6 in docs/internals/node.md.
 """
 
 from __future__ import annotations
@@ -59,32 +59,32 @@ if TYPE_CHECKING:
     from fusee.wire.hello import LocalIdentity
 
 CLOSE_S = 10.0
-"""Closing does not wait longer: then the disk hangs, and the thread is left behind."""
+"""How long `close` waits. After that, the disk is assumed to hang and the thread is abandoned."""
 
 
 class OpenedLog(Protocol):
-    """One member's log that has been read. Belongs to the node's thread."""
+    """A replica's recovered log. Use it on the node's thread."""
 
     @property
     def state(self) -> ReplicaState:
-        """In which the replica begins."""
+        """The replica's initial state."""
         ...
 
     @property
     def storage(self) -> GroupStorage:
-        """What carries out its duties."""
+        """The storage that carries out the replica's duties."""
         ...
 
     @property
     def reports(self) -> tuple[str, ...]:
-        """What reading it has found that an operator must see."""
+        """Warnings from recovery for the operator."""
         ...
 
     def lead(self, *, leads: bool) -> None:
-        """This member leads now, or no more (GN-7).
+        """Record whether this replica is the primary (GN-7).
 
-        A backup has nothing to do during its flush and writes inline where the disk is fast; a
-        primary hears the others meanwhile, so its writes belong into a thread of their own.
+        A backup has nothing to do during its flush, so it writes inline on a fast disk. A primary
+        must read acks meanwhile, so it writes in a separate thread.
         """
         ...
 
@@ -93,24 +93,24 @@ class OpenedLog(Protocol):
         ...
 
     def look(self) -> None:
-        """See to what is not urgent; called with every tick. Raises what has stopped the log."""
+        """Run periodic maintenance. Call on every tick. Raises the error that stopped the log."""
         ...
 
     def close(self) -> bool:
-        """Release what was opened; bounded. False if a write hangs, and the disk stays open."""
+        """Close the log in bounded time. Return False if a hung write keeps the device open."""
         ...
 
 
 class NodeThread:
-    """Implements `node.news.Below` for an engine on another thread."""
+    """Runs a `GroupNode`, and implements `NodeHandle` for an engine on another thread."""
 
     _node_class = GroupNode
     """The simulator puts a subclass here, which checks the node after every input."""
     node: GroupNode
     requests: RequestBridge
-    """Carries operators' requests about runs to the engine; there once the node is open."""
+    """Carries operators' requests about runs to the engine. Set once the node is open."""
     handovers: HandoverBridge
-    """Carries an operator's wish that another member leads; there once the node is open."""
+    """Carries handover requests to the engine. Set once the node is open."""
 
     def __init__(
         self,
@@ -125,12 +125,12 @@ class NodeThread:
         short_switches: bool = True,
         loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
-        """`open_log` is called on the node's thread, with the way to wake it.
+        """`open_log` is called on the node's thread, with the function that wakes that thread.
 
-        `shelf` has the checkpoints of this replica; None where its log keeps everything.
+        `shelf` holds this replica's checkpoints, and is None if the log is never trimmed.
         `history_file` keeps the view history across restarts; None keeps it in memory only.
-        `short_switches` lets threads take turns more often, in the whole process. `loop` is the
-        node's, a new one if none is given.
+        `short_switches` shortens the thread switch interval of the whole process. `loop` is the
+        node's event loop; by default a new one is created.
         """
         self._me = me
         self._open_log = open_log
@@ -146,7 +146,7 @@ class NodeThread:
         self._wake = wake_loop(self._loop)
         self._down = Wakeup(self._wake, self._take)
         self.calls = RpcTransport(me.group_id, wake_engine, self._wake)
-        """Carries what the engines of the group say to each other."""
+        """Carries forwarded calls between the engines of the group."""
         self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, surroundings.clock)
         self._units: deque[AppendRequest] = deque()
         self._question = 0
@@ -165,29 +165,29 @@ class NodeThread:
         self._short_switches = short_switches
         self._alarm = Alarm(self._loop, surroundings.clock, self._on_alarm)
         self._hangs = False
-        """A write has not returned when the log was closed."""
+        """Whether a write was still hanging when the log was closed."""
 
     # ------------------------------------------------------------ the engine's thread
 
     async def open(self, host: str, port: int) -> int:
-        """Read the log and listen; return the port. A quorum is not waited for.
+        """Recover the log, start listening and return the port. This does not wait for a quorum.
 
-        Raises what opening the log raised, and OSError where the address cannot be had.
+        Raises the errors of opening the log, and OSError if the address cannot be bound.
         """
         assert self._thread is None, "a node is opened once"
         thread = Thread(target=self._run, args=(host, port), name="fusee-node", daemon=True)
-        thread.start()  # Where the system gives no more of them there is nothing to end.
+        thread.start()  # If this raises, `close` has no thread to stop.
         self._thread = thread
         if self._short_switches:
             SHORT_SWITCHES.hold()
         return await asyncio.wrap_future(self._opened)
 
     def call(self, addresses: Mapping[int, tuple[str, int]]) -> None:
-        """Keep up connections to these members, by slot."""
+        """Maintain connections to these members, given by slot."""
         self._wake(lambda: self._peers.call(addresses))
 
     def attach(self, on_news: Callable[[NodeSnapshot], None]) -> None:
-        """Say who hears of news, on the engine's thread."""
+        """Set the callback that receives snapshots on the engine's thread."""
         self._on_news = on_news
         self._up.ring()
 
@@ -202,12 +202,12 @@ class NodeThread:
         self._wake(begin)
 
     def close(self, timeout_s: float = CLOSE_S) -> bool:
-        """End the thread and all it has; False if its disk hangs and something is left behind."""
+        """Stop the thread and release its resources. Return False if the disk hangs."""
         thread = self._thread
         if thread is None:
             self._loop.close()
             return True
-        self._on_news = _nobody  # That a node ends which is closed is no news.
+        self._on_news = _nobody  # The engine need not hear of a stop that it asked for.
         if self._short_switches:
             self._short_switches = False
             SHORT_SWITCHES.release()
@@ -217,84 +217,84 @@ class NodeThread:
 
     @property
     def news(self) -> NodeSnapshot:
-        """Where the node stands."""
+        """The node's newest snapshot."""
         return self.node.news
 
     @property
     def reports(self) -> tuple[str, ...]:
-        """What reading the log has found that an operator must see; once the node is open."""
+        """Warnings from recovery for the operator. Available once the node is open."""
         return self._log.reports
 
     def status(self) -> NodeStatus:
-        """What operators see; also while the node's thread hangs."""
+        """Return the status for operators. This works even while the node's thread hangs."""
         return self.node.watched.status()
 
     def has_others(self) -> bool:
-        """Whether the group has more voters than one by now."""
+        """Return whether the group currently has more than one voter."""
         return self.node.replica.state.member_count > 1
 
     def history(self) -> tuple[ViewChange, ...]:
-        """The last views that began here, the oldest first."""
+        """Return the latest views that began on this replica, the oldest first."""
         return self.node.watched.history
 
-    # ------------------------------------------------------------ Below
+    # ------------------------------------------------------------ NodeHandle
 
     @property
     def may_act(self) -> tuple[Reign, int]:
-        """A reign, and until when its primary has proof of a quorum."""
+        """A reign, and the time until which its primary may start steps."""
         return self.node.may_act
 
     @property
     def time_bounds(self) -> TimeBounds:
-        """Between which times the clock of this machine is believed."""
+        """The bounds within which the local clock is trusted."""
         return self.node.replica.state.time_bounds
 
     @property
     def decided(self) -> CommittedBatchCache:
-        """Decided batches that are in memory."""
+        """The committed batches that are in memory."""
         return self.node.decided
 
     def order(self, unit: AppendRequest) -> None:
-        """Take groups. The engine appends no more than `STOP_STEPS_BYTES` ahead of the commits."""
+        """Queue records. The engine bounds the queue by `STOP_STEPS_BYTES` of uncommitted data."""
         self._units.append(unit)
         self._down.ring()
 
     def confirm(self, token: int) -> None:
-        """Ask a quorum whether this node still leads."""
+        """Ask a quorum whether this node is still the primary."""
         self._question = token
         self._down.ring()
 
     def load(self, from_op: OpNumber) -> None:
-        """Read decided batches that memory no longer keeps."""
+        """Read committed batches from disk into the cache."""
         self._wanted_op = from_op
         self._down.ring()
 
     def hand_over(self, slot: int | None) -> None:
-        """Let another member lead, if this one does; `history` tells what came of it."""
+        """Hand over to a member, if this node is the primary. `history` shows the outcome."""
         self._wake(lambda: self.node.hand_over(slot))
 
     def mark(self, now_us: int) -> None:
-        """Have the log marked with a time, once this node leads."""
+        """Append a checkpoint mark with this time, once this node is the primary."""
         self._wake(lambda: self.node.mark(now_us))
 
     def made(self, store_op: int, checkpoint: Checkpoint) -> None:
-        """Any thread: the run store has come to a mark; see `CheckpointWorker.made`."""
+        """Any thread: report that the run store reached a mark. See `CheckpointWorker`."""
         store = self.node.store
         assert store is not None, "there is a run store"
         self._wake(lambda: store.made(store_op, checkpoint))
 
     def lack_store(self, store_op: int) -> None:
-        """The run store in force is damaged or gone: take another replica's (C-17)."""
+        """Report that the run store is damaged or missing, to fetch another replica's (C-17)."""
         store = self.node.store
         assert store is not None, "there is a run store"
         self._wake(lambda: store.ruined(store_op))
 
     def note_stuck(self, is_stuck: bool) -> None:
-        """New work waits for a run store that gets nowhere, or no more (GN-10)."""
+        """Report whether the run store is stuck and blocks new work (GN-10)."""
         self._wake(lambda: self.node.passing.note_stuck(is_stuck))
 
     def stop(self, error: BaseException | None) -> None:
-        """Let nothing commit here any more."""
+        """Stop the node permanently."""
         self._wake(lambda: self.node.stop(error))
 
     def _tell(self) -> None:
@@ -303,7 +303,8 @@ class NodeThread:
     # ------------------------------------------------------------ the node's thread
 
     def _run(self, host: str, port: int) -> None:
-        self._opened.set_running_or_notify_cancel()  # Whoever gives up waiting calls `close`.
+        # A caller that cancels `open` must call `close`.
+        self._opened.set_running_or_notify_cancel()
         try:
             self._loop.run_until_complete(self._live(host, port))
         except BaseException as error:
@@ -351,7 +352,7 @@ class NodeThread:
                 self._start(self._peers)
                 await self._is_over.wait()
             finally:
-                # First of all: to the others this is the end of a connection, and a hint (N-11).
+                # Disconnect first, so that the peers can start a view change at once (N-11).
                 await self._peers.close()
                 await self.handovers.close()
                 self._report_views()
@@ -360,7 +361,7 @@ class NodeThread:
                 if self._shelf is not None:
                     self._shelf.close()
                     self._errands.close()
-            self.node.stop(None)  # What the log still reports is nobody's business.
+            self.node.stop(None)  # Ignore whatever the log reports while it closes.
         finally:
             self._hangs = not opened.close()
 
@@ -369,7 +370,7 @@ class NodeThread:
         self.node.start(transport)
 
     def _serve(self, shelf: CheckpointStore) -> None:
-        """Let others have checkpoints of this replica, and it have theirs."""
+        """Enable checkpoint transfers to and from this replica."""
         node, wake = self.node, self._wake
         self._errands = SerialExecutor(self._surroundings.run_apart, wake, "fusee-checkpoints")
         node.store = CheckpointWorker(
@@ -396,15 +397,15 @@ class NodeThread:
 
     def _on_alarm(self, late_ns: int) -> None:
         if self._is_over.is_set():
-            return  # Whoever closes may have closed the log by now.
+            return  # The log may be closed already.
         try:
             if self.node.on_alarm(late_ns):
                 self._do_chores()
-        except Exception as error:  # GN-5. The loop would only log it.
+        except Exception as error:  # Stop the node (GN-5). The loop would only log the error.
             self.node.stop(error)
 
     def _do_chores(self) -> None:
-        """See to what can wait for a tick."""
+        """Do the periodic work that can wait for a tick."""
         clock = self._surroundings.clock
         self._clocks.look(clock.monotonic_ns())
         self._report_views()
@@ -446,4 +447,4 @@ def new_loop() -> asyncio.AbstractEventLoop:
 
 
 def _nobody(news: NodeSnapshot) -> None:
-    """No engine has taken its seat yet; it will find the newest news."""
+    """Ignore a snapshot while no engine is attached. An engine gets the newest when it attaches."""

@@ -1,7 +1,7 @@
-"""The log of one member on its node's thread: what to do on the disk, and what to keep ready.
+"""Open a replica's log on the node's thread, and own its submitter and its maintenance.
 
-A backup has nothing to do during its flush, so it writes inline where the disk is fast; a
-primary hears the others meanwhile, so its writes go to a thread (GN-7).
+A backup has nothing to do during its flush, so it writes inline on a fast disk. A primary must read
+acks meanwhile, so it writes in a separate thread (GN-7).
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
 
 def _submitter_beside(device: Device, wake: Wake, clock: Clock) -> Submitter:
-    """Return the way to the disk of an owner that only waits while it is written."""
+    """Return a submitter for an owner that sleeps in its loop while a write is in flight."""
     return Submitter(device, wake, clock, is_owner_busy=False)
 
 
 class ReplicaLogDriver:
-    """Implements `node.node_thread.OpenedLog`. Made on the node's thread, with its loop running."""
+    """Implements `fusee.node.node_thread.OpenedLog`. Create it in the node's running loop."""
 
     def __init__(
         self,
@@ -46,7 +46,7 @@ class ReplicaLogDriver:
         reads_ahead: bool = True,
         limits: Limits | None = None,
     ) -> None:
-        """Read the log. `on_space` is told, here, whether space is low.
+        """Recover the log. `on_space` is called on this thread, with whether space is low.
 
         Raises `DirectoryRefused`, `AcknowledgedDataLost` and OSError.
         """
@@ -77,19 +77,19 @@ class ReplicaLogDriver:
     def _tell_space(self, is_low: bool) -> None:
         if is_low != self.state.is_full:
             self.state.is_full = is_low
-            self.state.is_steady = False  # A full disk lets go of more of its log.
+            self.state.is_steady = False  # A replica with a full disk trims more of its log.
         self._on_space(is_low)
 
     def look(self) -> None:
-        """Make the next segment when it is due. Raises what has stopped the log."""
-        # A write of its own, such as a note in the superblock, has nobody else to tell.
+        """Create the next segment if it is due. Raises the error that stopped the log."""
+        # An internal write, such as a superblock update, has no callback to report its failure.
         failure = self.storage.failed
         if failure is not None:
             raise failure
         self._upkeep.look()
 
     def lead(self, *, leads: bool) -> None:
-        """This member leads now, or no more."""
+        """Record whether this replica is the primary."""
         self._submitter.mode.forced = "thread" if leads else None
 
     def measure(self, measurements: Measurements) -> None:
@@ -97,9 +97,9 @@ class ReplicaLogDriver:
         self._submitter.measurements = measurements
 
     def close(self) -> bool:
-        """Release the disk; False if a write hangs in the system and the device stays open."""
+        """Close the log. Return False if a hung write keeps the device open."""
         self._upkeep.close()
-        # What waits behind the write under way must not begin when that one is reported.
+        # Fail the log first, so that no queued write starts when the current one completes.
         self.storage.fail(EngineStopped("the log is closed"))
         is_released = self._submitter.close()
         if is_released:
@@ -108,4 +108,4 @@ class ReplicaLogDriver:
 
 
 def _told_by_look(_: BaseException) -> None:
-    """The log keeps what has stopped it, and the next look raises that."""
+    """Do nothing. The log keeps its error, and the next tick raises it."""

@@ -1,13 +1,13 @@
-"""The engine's seat in a group: the log of five machines, as one application sees it.
+"""The commit log of an engine in a group.
 
-    append ──> waiting ──flush──> a unit, to the node ──News──> commits, then roles
+    append ──> waiting ──flush──> AppendRequest ──> node ──> NodeSnapshot ──> commits, then roles
 
-Lives on the application's loop, above a node on a thread of its own, and implements
-`engine.commitlog.CommitLog`. It keeps each group until that is committed: when the lead is lost
-the engine takes back what is undecided, which may survive or not (`take_undecided`).
+It runs on the application's loop, while the node runs on its own thread. It keeps each group of
+records until that group is committed. If the replica stops being the primary, the engine takes back
+the uncommitted groups, which may or may not survive (`take_undecided`).
 
-There is no write to wait for here: `flush` hands over what was appended in an iteration, and
-the node gathers it into batches as the group's disks allow.
+`flush` does not wait for a write. It passes the appended records to the node, which forms batches
+as fast as the replicas' disks allow.
 """
 
 from __future__ import annotations
@@ -34,19 +34,19 @@ if TYPE_CHECKING:
     from fusee.node.channel import NodeHandle, NodeSnapshot, Reached
 
 AtomicGroup = list[tuple[ShardId, bytes]]
-"""What was appended under one ticket; `append_together` takes it again."""
+"""The records appended under one ticket, in the form that `append_together` accepts."""
 
 
 class ReplicatedCommitLog(CommitLogBase):
-    """Implements `engine.commitlog.CommitLog` over the node of a larger group.
+    """Implements `fusee.engine.commit_log.CommitLog` on top of a `NodeHandle`.
 
-    `news` is where the node stands when the seat is taken. What it holds as decided, the
-    engine has read by then.
+    The constructor takes the node's current snapshot. The engine must already have read the batches
+    that are committed in it.
     """
 
     is_instant = False
     needs_seal = False
-    """Each member's own log is sealed below."""
+    """Always False, because the node seals the replica's log."""
 
     def __init__(self, below: NodeHandle, news: NodeSnapshot, clock: Clock) -> None:
         super().__init__(GroupClock(below, clock), news.ts_us)
@@ -55,21 +55,21 @@ class ReplicatedCommitLog(CommitLogBase):
         self.reign = Reign(-1)
         """The reign that the tickets belong to, ended or not."""
         self.committed_op = news.reached.committed_op
-        """The batch that `committed` came with, or what the reign inherited.
+        """The batch that holds the ticket `committed`, or the last batch that the reign inherited.
 
-        When the reign is over, the engine goes on reading behind it.
+        When the reign ends, the engine continues reading after this batch.
         """
         self._followed: Following | None = None
-        """The last such role that the engine was told of."""
+        """The last backup role that was reported to the engine."""
         self._below = below
         self._news = news
         self._handed: deque[tuple[Ticket, int, list[tuple[Ticket, ShardId, bytes]]]] = deque()
-        """Units on their way: last ticket, bytes, groups."""
+        """The uncommitted requests, each with its last ticket, its size and its groups."""
         self._undecided: list[AtomicGroup] = []
         self._asked: deque[tuple[int, Callable[[bool], object]]] = deque()
         self._questions = 0
         self._on_begun: Callable[[], object] | None = None
-        """Waits for the view after a handover."""
+        """Called when the view after a handover has begun."""
         self._on_role: Callable[[Leading | Following], None] = _nobody_follows
         self._on_decided: Callable[[OpNumber], None] = _nobody_follows
         self._shut()
@@ -77,12 +77,12 @@ class ReplicatedCommitLog(CommitLogBase):
     def follow(
         self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
     ) -> None:
-        """Say who hears of roles, and that decided batches up to an op can be read."""
+        """Set the callbacks for a role change, and for committed batches that became readable."""
         self._on_role = on_role
         self._on_decided = on_decided
 
     def _shut(self) -> None:
-        """Take no more groups: only who leads appends."""
+        """Refuse further appends, because only a primary may append."""
         self._use(Tickets())
         self.append = _refuse
 
@@ -90,26 +90,26 @@ class ReplicatedCommitLog(CommitLogBase):
 
     @property
     def may_act_until_ns(self) -> int:
-        """Monotonic deadline until which this node has proof of a quorum; 0 without a reign."""
+        """The monotonic time until which this primary may start steps, or 0 on a backup."""
         reign, until_ns = self._below.may_act
         return until_ns if reign == self.reign and isinstance(self.role, Leading) else 0
 
     @property
     def whole_op(self) -> OpNumber:
-        """Up to here the own disk holds what is decided."""
+        """The last committed op that is on the local disk."""
         return self._news.whole_op
 
     def weigh(self, arrived_bytes: int = 0) -> None:
-        """Judge anew how much work is taken. Where nothing is ordered for now, none is."""
+        """Recompute the backpressure. While the node is halted, all work is held back."""
         super().weigh(arrived_bytes)
         if self._news.is_halted:
             self.pressure = Pressure.STOP_STEPS
 
     def read(self, from_op: OpNumber, bytes_max: int) -> list[Batch]:
-        """Return decided batches from an op on, at least one if it is in memory.
+        """Return committed batches from an op on, at least one if it is in memory.
 
-        What memory no longer keeps comes from the disk: then the answer is empty for now, and
-        `on_decided` is called again.
+        After a cache miss this returns nothing and starts a disk read. `on_decided` is called again
+        when the batches are loaded.
         """
         found = self._below.decided.read(from_op, self._news.decided_op, bytes_max)
         if not found and from_op <= self._news.decided_op:
@@ -117,47 +117,50 @@ class ReplicatedCommitLog(CommitLogBase):
         return found
 
     def take_undecided(self) -> list[AtomicGroup]:
-        """Return, once, what the last reign has left undecided, the oldest first.
+        """Return, once, the groups that the last reign left uncommitted, the oldest first.
 
-        Nobody knows whether it survives: the batches that the next primary decides will say.
+        Only the batches that the next primary commits will show whether they survived.
         """
         undecided, self._undecided = self._undecided, []
         return undecided
 
     def confirm(self, then: Callable[[bool], object]) -> None:
-        """Call `then` when a quorum has confirmed that this node led at a later moment (Q-1).
+        """Call `then(True)` once a quorum confirms that this node was primary after now (Q-1).
 
-        With False if the reign ended first: the answer is to be asked of the new primary.
-        Raises `Overloaded` when too many wait.
+        If the reign ends first, `then` receives False, and the caller must ask the new primary.
+        Raises `Overloaded` if too many confirmations are pending.
         """
         if not isinstance(self.role, Leading):
             then(False)
             return
         if len(self._asked) >= WAITING_CALLS_MAX:
-            raise Overloaded("too many questions wait for a quorum; ask again later")
+            raise Overloaded("too many reads are waiting for a quorum; retry later")
         self._questions += 1
         self._asked.append((self._questions, then))
         self._below.confirm(self._questions)
 
     def hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
-        """Let another member lead, or with None whoever is the least behind; see `GroupLog`."""
+        """Hand over to a member, or with None to the best successor.
+
+        `then` is called when a later view has begun on this node.
+        """
         self._on_begun = then
         self._below.hand_over(slot)
 
-    # ------------------------------------------------------------ the engine's iterations
+    # ------------------------------------------------------------ called by the runtime
 
     @property
     def busy(self) -> bool:
-        """Whether the node has something to do for the engine, and wants the GIL for it."""
+        """Whether the node has uncommitted records of this engine, and so needs the GIL."""
         return bool(self._handed)
 
     @property
     def can_flush(self) -> bool:
-        """Whether `flush` would hand something over now."""
+        """Whether `flush` would pass anything to the node."""
         return bool(self.tickets.waiting)
 
     def flush(self) -> bool:
-        """Hand over what was appended since the last time; return whether there was anything."""
+        """Pass the waiting records to the node. Return whether there were any."""
         tickets = self.tickets
         if not tickets.waiting:
             return False
@@ -171,7 +174,7 @@ class ReplicatedCommitLog(CommitLogBase):
         return True
 
     def mark(self) -> bool:
-        """Have the log marked (RS-9); say whether this node leads, and so will do it."""
+        """Request a checkpoint mark (RS-9). Return False if this node is not the primary."""
         if not isinstance(self.role, Leading):
             return False
         self._below.mark(self.now_us())
@@ -182,21 +185,21 @@ class ReplicatedCommitLog(CommitLogBase):
         return False
 
     def stop(self, reason: BaseException | None) -> None:
-        """Nothing will ever commit here again."""
+        """Stop the log and its node permanently."""
         self._below.stop(reason)
         self._end(Stopped(reason))
 
-    # ------------------------------------------------------------ news
+    # ------------------------------------------------------------ snapshots
 
     def hear(self, news: NodeSnapshot) -> None:
-        """The node stands elsewhere: tell of commits, then of roles, each once (GN-3)."""
+        """Apply a new snapshot: report commits first and then role changes, each once (GN-3)."""
         if self.stopped is not None:
             return
         before, self._news = self._news, news
         for reached in (news.before, news.reached):
             if reached.reign == self.reign and isinstance(self.role, Leading):
                 self._commit(reached)
-        # The quorum of a later reign says nothing of what the table of this one holds (Q-1).
+        # A confirmation in a later reign does not prove this reign's run table current (Q-1).
         is_ours = news.leading is not None and news.leading.reign == self.reign
         while is_ours and self._asked and self._asked[0][0] <= news.confirmed:
             self._asked.popleft()[1](True)
@@ -206,7 +209,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self.recent_us = max(self.recent_us, news.ts_us)
         has_begun = news.leading is None and news.begun_view > before.begun_view
         if news.following != self._followed or has_begun:
-            self._fall_back(news.following)  # Once more when it can be asked (GN-9).
+            self._fall_back(news.following)  # Reported again once the view has begun (GN-9).
         if news.leading is not None and news.leading != self.role:
             self._lead(news.leading)
         if self._on_begun is not None and news.begun_view > self.reign:
@@ -242,7 +245,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self._on_role(role)
 
     def _leave(self) -> None:
-        """The reign is over: keep what is undecided for the engine, and answer nobody."""
+        """End the reign: keep the uncommitted groups for the engine, and fail the confirmations."""
         handed = chain.from_iterable(groups for _, _, groups in self._handed)
         open_groups = (g for g in chain(handed, self.tickets.waiting) if g[0] > self.committed)
         self._undecided = [
@@ -259,7 +262,8 @@ class ReplicatedCommitLog(CommitLogBase):
         self.role, self.reign = role, role.reign
         self.committed_op = OpNumber(role.start_op - 1)
         self._undecided = []
-        self.recent_us = self._news.ts_us  # What a follower's own clock said counts for nothing.
+        # Discard any time that this replica took from its own clock as a backup.
+        self.recent_us = self._news.ts_us
         self._use(Tickets())
         self.weigh()
         self._on_role(role)
@@ -270,7 +274,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self.stopped = stopped
         if isinstance(self.role, Leading):
             self._leave()
-            # A function in a thread may still end: what it brings is taken, and goes nowhere.
+            # A step in a thread may still finish. Accept its result, and discard it.
             self._use(Tickets())
         self.role = stopped
         self._on_stop(stopped)
@@ -281,4 +285,4 @@ def _refuse(shard: ShardId, group: bytes) -> NoReturn:
 
 
 def _nobody_follows(_: object) -> None:
-    raise AssertionError("a node speaks before its engine follows")
+    raise AssertionError("the node reported a role or commit before its engine was listening")

@@ -1,10 +1,7 @@
-"""What operators see of a node: how its group stands, and which views it has had.
+"""Track a node's status and view history for operators.
 
-    inputs -> look(cause) -> history
-                     any thread -> status
-
-`status` may be asked from any thread, also while the node's own thread hangs on its disk,
-which is when operators ask. It reads numbers one by one, so two of them may be an input apart.
+Any thread may call `status`, even while the node's thread hangs on its disk, which is when
+operators need it most. It reads the fields without a lock, so they may come from different moments.
 """
 
 from __future__ import annotations
@@ -35,20 +32,20 @@ _ASKED_FOR = Cause.HANDOVER, Cause.OPERATOR, Cause.DECISION
 
 
 class StatusTracker:
-    """Notes of one node, taken on its thread."""
+    """Records the status of one node. Only the node's thread updates it."""
 
     def __init__(self, state: ReplicaState, clock: Clock) -> None:
         self.is_leading = False
         self.is_drained = False
-        """It is about to be stopped, and gives the lead to another member if it gets it."""
+        """Whether the replica is about to be stopped, so that it hands over if it is elected."""
         self.stopped = ""
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
-        """Counted by whoever has the connections."""
+        """Refused connections by reason, as counted by `Peers`."""
         self.asked_by = ""
-        """The last operator who wanted another view."""
+        """The last operator who requested a view change."""
         self.heard_ns: dict[int, int] = {}
-        """When a member said anything; the replica's own notes are for its decisions."""
+        """When each member last sent any message. The protocol keeps its own, stricter times."""
         self.saved_views: tuple[ViewChange, ...] = ()
         """The history of earlier processes on this directory."""
         self.unreported_views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
@@ -65,10 +62,10 @@ class StatusTracker:
         self._began_damaged = is_missing(state)
         self._disputed_op = 0
         self._faults = 0
-        """How many members are known to speak no more."""
+        """The number of member faults known at the last update."""
 
     def look(self, cause: Cause) -> None:
-        """After an input: note a view that has ended or begun. `cause` is what the input was."""
+        """Record a view that has ended or begun. `cause` classifies the input just handled."""
         state = self._state
         if state.repaired != self._repaired:
             self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
@@ -89,15 +86,15 @@ class StatusTracker:
             self._begin(state, cause)
 
     def _look_at_doubt(self, state: ReplicaState, cause: Cause) -> None:
-        """Note why this member would leave its view: others may follow later, because of that."""
+        """Record why this replica wants a view change, as the cause of one that may follow."""
         if not asks(state, state.slot, self._clock.monotonic_ns()):
-            if self._why is not None:  # Nobody has followed, and the next reason is another one.
+            if self._why is not None:  # No view change followed, so forget this cause.
                 self._why, self.asked_by = None, ""
         elif self._why is None:
             self._why = cause
 
     def note_decision(self) -> None:
-        """An operator has said where the log of the next view may end."""
+        """Record that an operator gave up an unreadable batch, as the cause of the next view."""
         self._why = Cause.DECISION
 
     def _begin(self, state: ReplicaState, cause: Cause) -> None:
@@ -119,11 +116,11 @@ class StatusTracker:
         self._begun_view, self._why, self.asked_by = state.view, None, ""
 
     def _tell_dispute(self, op: int) -> None:
-        """Once, though stores that differ do so at each further mark (C-18)."""
+        """Log differing run stores once, although they differ again at every later mark (C-18)."""
         if not self._disputed_op:
             LOGGER.error(
-                "run stores differ at batch %d, and no quorum says yet which is right. The logs"
-                " grow until one does: bring back the replicas that are missing",
+                "run stores differ at batch %d, and no quorum agrees on one of them yet. The logs"
+                " grow until a quorum does: bring back the missing replicas",
                 op,
             )
         self._disputed_op = op
@@ -140,9 +137,9 @@ class StatusTracker:
 
     @property
     def history(self) -> tuple[ViewChange, ...]:
-        """The last 64 views that began here, the oldest first, also before a restart.
+        """The last 64 views that began on this replica, across restarts, the oldest first.
 
-        A replica that restarts within a view keeps what it had noted when that view began.
+        A replica that restarts within a view keeps its original entry for that view.
         """
         saved = self.saved_views
         last_saved = saved[-1].view if saved else -1
@@ -151,14 +148,14 @@ class StatusTracker:
 
     @property
     def coming(self) -> tuple[Member, ...]:
-        """Who is to be a member, as far as this node sees to it."""
+        """The new members in this node's pending member table."""
         state = self._state
         members = state.wish.members if state.wish is not None else ()
         return tuple(one for one in members if one not in state.table.members)
 
     @property
     def learners(self) -> tuple[PeerStatus, ...]:
-        """Who is to be a member, by the slot that it is to have; while this node leads."""
+        """The status of each learner, under its future slot. Only the primary knows them."""
         state = self._state
         wish = state.wish
         if wish is None:
@@ -176,7 +173,7 @@ class StatusTracker:
         )
 
     def status(self) -> NodeStatus:
-        """How the node stands now."""
+        """Return the node's current status."""
         state, clocks_ms = self._state, self._clocks_ms()
         return NodeStatus(
             slot=state.slot,
@@ -217,15 +214,15 @@ class StatusTracker:
         )
 
     def _primary_heard_ms(self) -> float | None:
-        """Age of the last word of the primary as such; anything else it says does not count."""
+        """Return the time since the primary's last message in that role, or None."""
         state = self._state
         heard_ns = state.heard_ns.get(state.primary)
         if state.is_primary or state.told_op < 0 or heard_ns is None:
-            return None  # A replica that comes back only assumes that it was heard (R-3).
+            return None  # A restarted replica only assumes that it has heard the primary (R-3).
         return max(0, self._clock.monotonic_ns() - heard_ns) / MS
 
     def _clocks_ms(self) -> dict[int, float]:
-        """Return how far each clock is ahead, on a primary; the others are not told."""
+        """Return how far each replica's clock is ahead. Only the primary knows this."""
         state = self._state
         if not (state.is_normal and state.is_primary):
             return {}
@@ -264,7 +261,7 @@ class StatusTracker:
         )
 
     def _behind(self, op: int) -> tuple[int | None, float | None]:
-        """Return how many bytes this log has above an op, and the age of their first batch."""
+        """Return the size of the batches after an op, and the age of the first of them."""
         state = self._state
         size_bytes, since_us = 0, None
         with suppress(IndexError):  # The node's thread may shorten the tail meanwhile.
@@ -274,7 +271,7 @@ class StatusTracker:
                     return None, None
                 since_us = since_us or entry.batch.ts_us
                 size_bytes += len(entry.batch.data)
-        clock = self._clock  # By the time that batches have, whatever the own clock says.
+        clock = self._clock  # Use the group's time, as the batches do, not the local clock.
         now_us = state.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
         age_ms = 0.0 if since_us is None else max(0, now_us - since_us) / 1000
         return size_bytes, age_ms

@@ -1,4 +1,4 @@
-"""What a node needs from the place its batches go: the file log, or memory."""
+"""The interfaces through which a node writes its log: standalone and in a group."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Storage(Protocol):
-    """One replica's log. Calls report through `on_done`: None is durable."""
+    """The log of a standalone engine. `on_done` receives an error, or None once durable."""
 
     @property
     def is_instant(self) -> bool:
@@ -25,15 +25,15 @@ class Storage(Protocol):
         ...
 
     def submit_seal(self, durable_op: int, on_done: Callable[[BaseException | None], None]) -> bool:
-        """Write a witness that everything up to `durable_op` was acknowledged.
+        """Write a seal, which proves that everything up to `durable_op` was durable.
 
-        Return whether it is written; False where there is no place for it yet.
+        Return False if the log has no room for it yet.
         """
         ...
 
     def read(self, from_op: int, bytes_max: int) -> list[Batch]:
         """Return batches from `from_op` on, at least one if there is one.
 
-        Raises OSError where they cannot be read now.
+        Raises OSError if they cannot be read now.
         """
         ...

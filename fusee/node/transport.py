@@ -11,12 +11,12 @@ if TYPE_CHECKING:
 
 
 class Transport(Protocol):
-    """The way to the other members; `fusee.io.net.peers.Peers`."""
+    """The connections to the other replicas. `fusee.io.net.peers.Peers` implements it."""
 
     def send(self, slot: int, message: AnyMessage) -> None:
-        """Send a message now or never."""
+        """Send a message now, or drop it."""
         ...
 
     def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
-        """Speak with the members of this table from now on, and with guests."""
+        """Connect to the members of this table and to the guests from now on."""
         ...

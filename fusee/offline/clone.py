@@ -1,10 +1,10 @@
-"""Copying what a directory holds into a new one, which from then on is of a group of its own.
+"""Copy a directory into a new one that has its own group ID.
 
-    the log, where that reaches back      copy_log       ──> the same log, under other ids
-    else the run store, up to date        copy_store     ──> the same runs, and a log behind them
+- If the log still begins with its first batch, `copy_log` rewrites it under the new ID.
+- Otherwise `copy_store` copies the up-to-date run store, and starts an empty log after it.
 
-The old directory stays as it is. The new one has the same format level. It belongs to an engine
-that runs alone, and a group can be founded on it like on any such (F-3).
+The source is not changed. The copy has the same format level and belongs to a standalone engine, so
+a new group can be created from it (F-3).
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ if TYPE_CHECKING:
 
 
 class CloneResult(msgspec.Struct, frozen=True):
-    """A directory that was made."""
+    """The path and group ID of a new directory."""
 
     path: Path
     group_id: bytes
 
 
 def cover(source: Path, remains: ReadOnlyLog) -> ReadOnlyLog:
-    """Let nothing be missed in a log that is damaged and in the run store beside it."""
+    """Mark the batches that the run store holds as covered, so that their damage is harmless."""
     if remains.begin.op and remains.log.damaged:
         with (
             suppress(DirectoryRefused),
@@ -63,9 +63,9 @@ def cover(source: Path, remains: ReadOnlyLog) -> ReadOnlyLog:
 
 
 def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> CloneResult:
-    """Make a directory of the log of another one, and of its run store where that is needed.
+    """Create a directory from another's log, and from its run store if the log was trimmed.
 
-    Raises `DirectoryRefused` where the run store cannot be used, and as `create_directory`.
+    Raises `DirectoryRefused` if the run store is unusable, and the errors of `create_directory`.
     """
     shard_count, level = log.superblock.shard_count, log.superblock.format_level
     if log.begin.op == 0:
@@ -76,16 +76,16 @@ def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> C
             return copy_store(path, store, origin, shard_count, format_level=level)
         except RunStoreDamaged as error:
             raise DirectoryRefused(
-                f"the run store of {source} is damaged, and the log does not reach back to make up"
-                f" for it: {error}. Nothing was made. Take a backup, or in a group the directory of"
-                " another replica"
+                f"the run store of {source} is damaged, and the log no longer has the batches to"
+                f" rebuild it: {error}. Nothing was created. Use a backup or, in a group, the"
+                " directory of another replica"
             ) from error
 
 
 def copy_log(
     path: Path, batches: Iterable[Batch], origin: Origin, shard_count: int, *, format_level: int
 ) -> CloneResult:
-    """Make a directory with these batches, whole or not at all. Raises as `create_directory`."""
+    """Atomically create a directory with these batches. See `create_directory` for errors."""
     new = _new_group(origin, shard_count, format_level)
     create_directory(path, partial(write_log, new=new, batches=batches))
     return CloneResult(path, new.group_id)
@@ -100,12 +100,12 @@ def copy_store(
     *,
     format_level: int = NEWEST_LEVEL,
 ) -> CloneResult:
-    """Make a directory with all or some runs of a store, and a log that begins behind them.
+    """Create a directory with all or some runs of a store, and a log that begins after them.
 
-    Every row is checked on its way (RS-7). Raises `RunStoreDamaged`, and as `create_directory`;
-    then there is none.
+    Every row is verified as it is copied (RS-7). Raises `RunStoreDamaged` and the errors of
+    `create_directory`, in which case the directory is not created.
     """
-    if not store.state.applied_op:  # No log can begin behind an empty store.
+    if not store.state.applied_op:  # A log cannot begin after an empty store.
         return copy_log(path, (), origin, shard_count, format_level=format_level)
     new = _new_group(origin, shard_count, format_level)
 
@@ -130,19 +130,19 @@ def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
 def _build(
     directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
 ) -> Checkpoint:
-    """Build the run store of another group, durable, and return where it is."""
+    """Durably build a copy of the run store for a new group ID, and return its checkpoint."""
     builder = Builder(FileLocation(directory))
     try:
         for data in read_chunks(store.connection):
             builder.add(data if keys is None else only(data, keys))
         built = builder.finish()
     except sqlite3.OperationalError as error:
-        raise OSError(error) from error  # A full or failing disk says nothing of the old store.
+        raise OSError(error) from error  # The target disk failed; the source is not damaged.
     except sqlite3.DatabaseError as error:
         raise RunStoreDamaged(str(error)) from error
     if keys is None and built.state.content != store.state.content:
-        raise RunStoreDamaged("rows are missing, or are there twice")
-    # Its last batch gets another hash, as all batches do that are copied (L-4).
+        raise RunStoreDamaged("rows are missing or duplicated")
+    # Give the last batch a new hash, like every copied batch (L-4).
     applied_hash = hash128(group_id + built.state.applied_hash)
     built.state = msgspec.structs.replace(
         built.state, group_id=group_id, epoch=0, applied_hash=applied_hash

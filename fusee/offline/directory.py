@@ -1,7 +1,8 @@
-"""Looking into a directory that is not one's own: no lock, no repair, not one byte changed.
+"""Read a directory without locking, repairing or changing it.
 
-Since no lock is taken, an engine may open the directory meanwhile; its first act is to count that
-in the superblock, and so it is noticed. What runs there are: `fusee.offline.runs`.
+Because no lock is taken, an engine may open the directory during the read. It first increments the
+boot count in the superblock, which is how the reader notices. To read the runs, see
+`fusee.offline.runs`.
 """
 
 from __future__ import annotations
@@ -32,15 +33,15 @@ LOOKS_MAX = 5
 
 
 class NoFuseeDirectory(DirectoryRefused):
-    """There is nothing of Fusee at this path."""
+    """The path is not a Fusee directory."""
 
 
 class DirectoryChanged(EngineError):
-    """An engine opened the directory while it was read; ask that engine."""
+    """An engine opened the directory during the read. Ask that engine instead."""
 
 
 def check_directory(path: Path) -> None:
-    """Raise `NoFuseeDirectory` unless there is one, `DirectoryRefused` when it cannot be read."""
+    """Raise `NoFuseeDirectory`, or `DirectoryRefused` if the directory cannot be read."""
     check_platform(path)
     try:
         names = os.listdir(path)
@@ -62,11 +63,11 @@ def check_directory(path: Path) -> None:
 
 
 def look_at(path: Path, look: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
-    """Read something of a directory: `look` gets its device and the copies of its superblock.
+    """Call a function with a directory's device and superblock copies, and return its result.
 
-    An engine that has it open all the while may write: then `look` may be called again. Raises
-    `NoFuseeDirectory`, `DirectoryRefused`, what `look` raises, and `DirectoryChanged` when an
-    engine has opened it since; then nothing read here may be believed.
+    If a running engine's writes make the function fail, it is called again. Raises
+    `NoFuseeDirectory`, `DirectoryRefused` and the function's errors. Raises `DirectoryChanged` if
+    an engine opened the directory meanwhile, which invalidates everything that was read.
     """
     device = _device_of(path)
     problem, looks = "", 0
@@ -78,7 +79,7 @@ def look_at(path: Path, look: Callable[[FileDevice, Sequence[bytes | None]], T])
                 found = look(device, copies)
             except (EngineError, OSError) as error:
                 _check_unopened(path, device, copies)
-                # What was half written, or let go of, is whole or elsewhere when it is read again.
+                # Retry: a running engine may have been writing or recycling that segment.
                 if looks < LOOKS_MAX and str(error) != problem and find_holder(path) is not None:
                     problem = str(error)
                     continue
@@ -92,7 +93,7 @@ def look_at(path: Path, look: Callable[[FileDevice, Sequence[bytes | None]], T])
 
 
 def read_superblock(path: Path) -> Superblock:
-    """Return who a directory belongs to, also while an engine has it open.
+    """Return a directory's superblock, even while an engine has it open.
 
     Raises `NoFuseeDirectory` and `DirectoryRefused`.
     """
@@ -105,7 +106,7 @@ def read_superblock(path: Path) -> Superblock:
 
 @contextmanager
 def closed_directory(path: Path) -> Generator[FileDevice, None, None]:
-    """Lend the device of a directory that nobody has open, nor can open meanwhile, to read it.
+    """Lock a closed directory for reading, and yield its device.
 
     Raises `NoFuseeDirectory`, `DirectoryRefused` and `DirectoryLocked`.
     """
@@ -139,7 +140,7 @@ def _check_unopened(path: Path, device: FileDevice, copies: Sequence[bytes | Non
 
 
 def _boots(copies: Sequence[bytes | None]) -> int | None:
-    """Return how often a directory was opened, None if it does not say."""
+    """Return the directory's boot count, or None if the superblock is unusable."""
     try:
         return sb.choose(copies).superblock.boot_count
     except sb.SuperblockRefused:

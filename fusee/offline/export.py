@@ -1,7 +1,8 @@
-"""A sample of the runs of a directory, written as a directory of its own: for replay tests.
+"""Write a sample of a directory's runs as a new directory, for replay tests.
 
-Runs differ by workflow, version and position reached: the newest of each kind is taken, then the
-next of each. Workflows take turns, so that one with many positions leaves room for the others.
+Runs are grouped by workflow, version and the position that they reached. The sample takes the
+newest run of each group, then the second newest, and so on. Workflows take turns, so that one with
+many positions does not crowd out the others.
 """
 
 from __future__ import annotations
@@ -30,9 +31,10 @@ if TYPE_CHECKING:
 
 
 class ExportResult(msgspec.Struct, frozen=True):
-    """What a sample holds. `workflows`: how many runs of each, by name and version.
+    """A summary of an exported sample.
 
-    `commit_op`: the batch of the source's log as of which all of them are taken.
+    `workflows` counts the runs by workflow name and version. `commit_op` is the batch of the
+    source's log as of which the runs were copied.
     """
 
     directory: str
@@ -45,7 +47,7 @@ class ExportResult(msgspec.Struct, frozen=True):
 def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
     """Write a sample of the runs in `source` to the new directory `target`.
 
-    The source is only read; an engine may have it open. Raises as
+    The source is only read, and an engine may have it open. Raises the errors of
     `OfflineDirectory.ask` and `create_directory`.
     """
 
@@ -73,14 +75,14 @@ def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
 
 
 def _standing_alone(table: RunTable) -> Iterator[RunState | Finished]:
-    """Leave out runs that still need the one before them (CN-3): their code has not begun."""
+    """Yield all runs except those that have not begun and still need their predecessor (CN-3)."""
     for run in table.all():
         if not (isinstance(run, RunState) and missing_signals(table, run, signals_in(run)[0])):
             yield run
 
 
 class RunSummary(NamedTuple):
-    """What is remembered of a run while all are looked at: journals would not find room."""
+    """The facts kept about a run during selection, because all journals would not fit in memory."""
 
     at_us: int
     workflow_id: str
@@ -91,7 +93,7 @@ class RunSummary(NamedTuple):
 
 
 def choose(runs: Iterable[RunState | Finished], runs_max: int) -> list[RunSummary]:
-    """Return runs that differ: of each workflow, version and position reached the newest first."""
+    """Return a varied sample: the newest runs of each workflow, version and position first."""
     alike: defaultdict[tuple[str, str, int], list[RunSummary]] = defaultdict(list)
     for run in runs:
         started = run.facts()

@@ -1,4 +1,4 @@
-"""What the log of a directory is made of, read without a lock and without changing a byte."""
+"""Verify and describe a directory's log, without locking or changing it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class SegmentFacts(msgspec.Struct, frozen=True):
-    """One file of the log. `begins_behind` is the op before its first batch, None if not known."""
+    """One file of the log. `begins_behind` is the op before its first batch, or None if unknown."""
 
     file: str
     size_bytes: int
@@ -38,13 +38,13 @@ class SegmentFacts(msgspec.Struct, frozen=True):
 
 
 class LogFacts(msgspec.Struct, frozen=True):
-    """A log, from its base to its end.
+    """A description of a log, from its base to its end.
 
-    `resume_op`: a lone engine opens behind this batch, for the run store has all before it.
-    `store_op`: up to here the run store was last known to be durable. `store_problem`: why it is
-    of no use where it is needed, as the log does not reach back to its first batch; else empty.
-    `reports`: lines that an operator must see. `refusal`: why the log cannot be read beyond
-    `head_op`; else empty.
+    - `resume_op`: a standalone engine starts recovery after this batch, which the run store covers.
+    - `store_op`: the op up to which the run store was last known to be durable.
+    - `store_problem`: why the run store is unusable although the trimmed log needs it, or "".
+    - `reports`: warnings for the operator.
+    - `refusal`: why the log cannot be read beyond `head_op`, or "".
     """
 
     owner: str
@@ -65,7 +65,7 @@ class LogFacts(msgspec.Struct, frozen=True):
 
 
 class LogUnreadable(EngineError):
-    """A log cannot be read to its end, for this `reason`; `facts` is what is known all the same."""
+    """A log cannot be read to its end. `reason` says why, and `facts` describes what was read."""
 
     def __init__(self, reason: EngineError, facts: LogFacts) -> None:
         super().__init__(str(reason))
@@ -74,7 +74,10 @@ class LogUnreadable(EngineError):
 
 
 def inspect_log(path: Path) -> LogFacts:
-    """Read a log to its end, checking every batch. Raises `LogUnreadable`, and as `look_at`."""
+    """Read a log to its end, verifying every batch.
+
+    Raises `LogUnreadable` and the errors of `look_at`.
+    """
     return look_at(path, partial(_inspect, path))
 
 
@@ -91,7 +94,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
         if superblock.is_of_group:
             return _of_member(path, device, superblock, reports)
         scan = LogScan(device.read, device.files(), superblock)
-        for batch in scan.batches():  # Reading them is the check.
+        for batch in scan.batches():  # The scan verifies each batch.
             head_op, head_hash = batch.op, batch.hash
         reports += _rebuilding(path, superblock, superblock.base.op, scan.end)
     except (AcknowledgedDataLost, DirectoryRefused) as error:
@@ -102,7 +105,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
             is_end_certain=False,
             refusal=str(error),
         )
-        # Raised, so that `look_at` looks again where an engine was writing.
+        # Raise, so that `look_at` retries if an engine was writing.
         raise LogUnreadable(error, known) from error
     segments = [_segment(start.header, start.base.op) for start in scan.starts]
     problem = _problem(path, superblock, superblock.base.op, scan.end.op)
@@ -123,14 +126,14 @@ def _of_member(
 
 
 def _files(device: FileDevice, scan: LogScan | None) -> list[SegmentFacts]:
-    """Return the segments that are there, also those that a scan has not come to."""
+    """Return all segment files, including those that the scan did not reach."""
     begins = {} if scan is None else {start.header.file: start.base.op for start in scan.starts}
     names = sorted(name for name in device.files() if segment_number(name) is not None)
     return [SegmentFacts(name, device.size(name), begins.get(name)) for name in names]
 
 
 def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) -> str:
-    """Say why the log and the run store do not have all runs together; "" where they do."""
+    """Return why the log and the run store together do not hold all runs, or "" if they do."""
     if begin_op == 0:
         return ""
     try:
@@ -141,13 +144,13 @@ def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) ->
     if begin_op <= applied_op <= head_op:
         return ""
     return (
-        f"the run store ends with batch {applied_op}, and the log has {begin_op + 1} to {head_op}."
-        " Bring both back from one backup"
+        f"the run store ends with batch {applied_op}, but the log holds batches {begin_op + 1} to"
+        f" {head_op}. Restore both from one backup"
     )
 
 
 def _rebuilding(path: Path, superblock: Superblock, begin_op: int, end: LogEnd) -> list[str]:
-    """Say why the run store will be built anew (RS-6), if the log reaches back and it will.
+    """Return a warning if the next open will rebuild the run store from the log (RS-6).
 
     Raises `AcknowledgedDataLost` if the store proves that a standalone log has lost its end.
     """
@@ -158,19 +161,19 @@ def _rebuilding(path: Path, superblock: Superblock, begin_op: int, end: LogEnd) 
             applied_op = store.state.applied_op
     except StoreRejected as refusal:
         if refusal.is_unwritten or not end.op:
-            return []  # It goes on from there.
-        # A copy is refused as if the log began later: of all that is said only the reason holds.
+            return []  # The store is simply filled from the log.
+        # The full message assumes a trimmed log, so use only its reason.
         why = refusal.reason
     except DirectoryRefused as error:
         return [f"the run store was not checked: {error}"]
     else:
-        # An engine that has it open may have gone on since the log was read.
+        # A running engine may have advanced the store since the log was read.
         if applied_op <= end.op or find_holder(path) is not None:
             return []
         if not superblock.is_of_group:
             check_log_covers_store(end, applied_op)
-        why = f"it ends with a batch {applied_op} that the log does not have"
-    return [f"the run store will be built anew from the log at the next open: {why}"]
+        why = f"it ends with batch {applied_op}, which the log does not have"
+    return [f"the run store will be rebuilt from the log at the next open: {why}"]
 
 
 def _segment(header: SegmentHeader, begins_behind: int | None) -> SegmentFacts:

@@ -1,11 +1,11 @@
-"""The runs of a directory, read without changing a byte of it.
+"""Read the runs of a directory without changing it.
 
-    a copy of its run store  <── the batches behind that, from its log
-    a store in memory        <── all batches, where the log reaches back and the store is of no use
-    a copy of its run store      of a replica: what its log has behind that may never be decided
+- For a standalone engine, the runs come from a copy of the run store and the log's later batches.
+- If that store is unusable and the log is untrimmed, a store is built in memory from the log.
+- For a replica, only the run store is used, because its log's later batches may never commit.
 
-The log is scanned by the same code that opens it, so a torn tail is no obstacle and lost data
-is an error with positions.
+The log is scanned by the same code as in recovery. So a torn last write is harmless, and lost data
+raises an error that gives its position.
 """
 
 from __future__ import annotations
@@ -41,16 +41,16 @@ T = TypeVar("T")
 
 
 class OfflineRuns(msgspec.Struct, frozen=True):
-    """What a directory holds. `reports` are lines that an operator must see."""
+    """The contents of a directory. `reports` holds warnings for the operator."""
 
     superblock: Superblock
     store: Database
-    """All that the log has said, in a place of its own."""
+    """A private, up-to-date copy of the run store."""
     reports: tuple[str, ...] = ()
 
     @property
     def table(self) -> RunTable:
-        """The runs, read when they are asked for."""
+        """The run table, which reads runs on demand."""
         index = Reader(self.store.connection, self.store.state)
         return RunTable(self.superblock.shard_count, index)
 
@@ -63,31 +63,32 @@ class OfflineDirectory:
         self._runs: OfflineRuns | None = None
 
     def ask(self, ask: Callable[[OfflineRuns], T]) -> T:
-        """Return what `ask` finds. It may be called twice: damage in a store shows when it is read.
+        """Return the result of `ask`, which is called again if it finds the store damaged.
 
-        Raises as `read_runs`, and `RunStoreDamaged` where the log cannot make up for that.
+        Raises the errors of `read_runs`, and `RunStoreDamaged` if the log cannot rebuild the store.
         """
         if self._runs is None:
             self._runs = read_runs(self._path)
         try:
             return ask(self._runs)
         except DirectoryRefused:
-            raise  # Of another one.
+            raise  # This concerns another directory, such as an export's target.
         except EngineError as error:
             if self._runs.superblock.base.op or self._runs.superblock.is_of_group:
                 raise RunStoreDamaged(
-                    f"{error}. The log does not reach back to make up for it: take a backup of"
-                    " the whole directory, or in a group that of another replica"
+                    f"{error}. The log no longer has the batches to rebuild the store: use a"
+                    " backup of the whole directory or, in a group, the directory of another"
+                    " replica"
                 ) from error
             self._runs = read_runs(self._path, trusts_store=False)
             return ask(self._runs)
 
 
 def read_runs(path: Path, *, trusts_store: bool = True) -> OfflineRuns:
-    """Return the runs of a directory; without `trusts_store` by its log alone, which reaches back.
+    """Return the runs of a directory. Without `trusts_store`, read only its untrimmed log.
 
-    Raises `NoFuseeDirectory`, `DirectoryRefused`, `AcknowledgedDataLost`, and
-    `DirectoryChanged` when an engine was faster; then nothing read here may be believed.
+    Raises `NoFuseeDirectory`, `DirectoryRefused`, `AcknowledgedDataLost`, and `DirectoryChanged` if
+    an engine opened the directory meanwhile.
     """
     return look_at(path, partial(_read, path, trusts_store))
 
@@ -117,12 +118,12 @@ def _read(
 
 
 def _follow(store: Database, device: FileDevice, superblock: Superblock) -> list[str]:
-    """Bring a store up to the end of the log, and return what is to be said of that."""
+    """Apply the rest of the log to a store, and return any warnings about the log's end."""
     base, resume = superblock.base, superblock.resume
     if not superblock.boot_count and device.size(segment_name(base.segment)) < 0:
         return []  # Formatted, never used.
     if resume is not None and base.op < resume.op <= store.state.applied_op:
-        base = resume  # RS-12
+        base = resume  # Skip the segments that the store covers (RS-12).
     known = msgspec.structs.replace(superblock, base=base)
     scan = LogScan(device.read, device.files(), known)
     batches = _batches_through(scan, store.state.applied_op)

@@ -1,7 +1,7 @@
-"""Page-aligned memory, which O_DIRECT demands and `bytes` does not give.
+"""Page-aligned memory, which O_DIRECT requires and `bytes` does not provide.
 
-Anonymous private maps: private, because a map shared with a forked child would let the
-child scribble into a frame that the parent is about to write.
+The regions are anonymous private maps. With a shared map, a forked child could overwrite a frame
+that the parent is about to write.
 """
 
 from __future__ import annotations
@@ -12,21 +12,21 @@ from collections import deque
 
 from fusee.base.limits import BLOCK_SIZE, FRAME_BYTES_MAX
 
-assert mmap.PAGESIZE % BLOCK_SIZE == 0, "a page is the alignment we count on"
+assert mmap.PAGESIZE % BLOCK_SIZE == 0, "the page size must be a multiple of the block size"
 
 
 def aligned_memory(size_bytes: int) -> mmap.mmap:
-    """Return zeroed memory that starts on a page."""
+    """Return zeroed memory that starts at a page boundary."""
     if sys.platform == "win32":
         return mmap.mmap(-1, size_bytes)
     return mmap.mmap(-1, size_bytes, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
 
 
 class FrameMemory:
-    """Two regions handed out in turn, so that building a frame never touches one being written.
+    """Two regions used alternately, so that one frame can be built while another is written.
 
-    They grow to the largest frame asked for and are never closed by hand: views that are
-    still out keep the old region alive.
+    A region grows to the largest frame requested. The old region is not closed explicitly: it stays
+    alive for as long as a view refers to it.
     """
 
     __slots__ = ("_regions", "_turn")
@@ -36,7 +36,7 @@ class FrameMemory:
         self._turn = 0
 
     def next(self, size_bytes: int, /) -> memoryview:
-        """Return the region whose turn it is, `size_bytes` long, with undefined content."""
+        """Return a view of `size_bytes` bytes of the other region. Its content is undefined."""
         assert size_bytes > 0, size_bytes
         assert size_bytes % BLOCK_SIZE == 0, size_bytes
         turn = self._turn = 1 - self._turn
@@ -47,16 +47,16 @@ class FrameMemory:
 
 
 class Staging:
-    """Aligned memory borrowed for one call by whichever thread makes it.
+    """A pool of aligned regions, each borrowed for one read or write.
 
-    Writes and reads may run in two threads (the log and the filler of segments); a free
-    list gives each its own region without a lock.
+    The log and the thread that preallocates segments may do I/O at the same time. A free list gives
+    each its own region without a lock.
     """
 
     __slots__ = ("_free",)
 
     def __init__(self) -> None:
-        # Two: one for the log, one for whoever works beside it. A third is let go.
+        # One region for the log and one for a background thread. Any further one is dropped.
         self._free: deque[mmap.mmap] = deque(maxlen=2)
 
     def borrow(self, size_bytes: int) -> mmap.mmap:
@@ -68,11 +68,11 @@ class Staging:
         return region if len(region) >= size_bytes else aligned_memory(_grown(size_bytes))
 
     def give_back(self, region: mmap.mmap) -> None:
-        """Return a region; one larger than a frame is not kept."""
+        """Put a region back into the pool, unless it is larger than the largest frame."""
         if len(region) <= FRAME_BYTES_MAX:
             self._free.append(region)
 
 
 def _grown(size_bytes: int) -> int:
-    # Powers of two, so that slowly growing frames do not map anew each time.
+    # Round up to a power of two, so that slowly growing frames do not need a new map each time.
     return max(mmap.PAGESIZE, 1 << (size_bytes - 1).bit_length())

@@ -1,12 +1,12 @@
-"""Which write method is fastest on this disk: measured once, remembered in the directory.
+"""Measure which write method is fastest on a disk, and cache the result in the directory.
 
-The answer decides speed, never safety: every candidate is durable. It is measured anew when
-the directory's disk, file system or kernel changes, and whenever calibration.json is not
-byte for byte something this version wrote.
+The result affects only speed, because every candidate method is durable. The disk is measured again
+when the directory's disk, file system or kernel changes, and whenever calibration.json is not
+exactly what this version would write.
 
-A busy machine can make a fast disk look slow for as long as a measurement takes
-(seen: 4 ms instead of 90 us while others took the CPUs), and never a slow one fast. So a
-slow result is measured again at the next opens, three times in all, and the fastest is kept.
+A busy machine can make a fast disk look slow (4 ms instead of 90 us has been seen), but never a
+slow disk fast. So a slow result is measured again at the next opens, up to three measurements in
+all, and the fastest is kept.
 """
 
 from __future__ import annotations
@@ -38,16 +38,16 @@ _WRITES = 200
 _BUDGET_NS = 120_000_000
 _MEASUREMENTS_MAX = 3
 _FILE_BYTES_MAX = 64 * 1024
-# The preferred method stays unless another is faster by this much: below it the difference is
-# noise, and O_DIRECT has the kinder failures (after a failed buffered flush the directory
-# cannot be opened again in the same process).
+# Another method replaces the preferred one only if it takes less than this fraction of its time. A
+# smaller difference is noise, and O_DIRECT fails more gracefully: after a failed buffered flush,
+# the same process cannot open the directory again.
 _WORTH_CHANGING = 0.8
 
 _logger = logger("fusee.io")
 
 
 class DiskIdentity(Struct, frozen=True, forbid_unknown_fields=True):
-    """What a measurement was made on. Another identity, another measurement."""
+    """The disk, file system and kernel of a measurement. If one changes, the result is stale."""
 
     kernel: str
     fs_type: str
@@ -57,7 +57,7 @@ class DiskIdentity(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Calibration(Struct, frozen=True, forbid_unknown_fields=True):
-    """The method to use and what one 4 KiB durable write takes with it."""
+    """The write method to use, and how long one durable 4 KiB write takes with it."""
 
     format: int
     method: Method
@@ -70,32 +70,35 @@ class Calibration(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def calibrate(directory: Path) -> Calibration:
-    """Return what is remembered about this directory's disk, or measure it and remember.
+    """Return the cached calibration of a directory's disk, or measure the disk and cache it.
 
-    What a measurement left that was killed, here or in `fusee disk-check`, is removed first.
+    First removes the scratch files of any killed measurement, including `fusee disk-check`.
     """
     remembered: Calibration | str = ""
     try:
         for name in remove_abandoned(directory):
-            _logger.info("%s: removed %s, which a killed measurement left", directory, name)
+            _logger.info(
+                "%s: removed %s, left over from an interrupted disk measurement", directory, name
+            )
         identity = identify_disk(directory)
         remembered = recall(directory, identity)
         if isinstance(remembered, Calibration):
             if not is_doubtful(remembered):
                 return remembered
             calibration = faster(remembered, _measure(directory, identity))
-            why = "it was slow the last time"
+            why = "the previous result was slow"
         else:
             calibration = _measure(directory, identity)
             why = remembered
     except OSError as error:
         if isinstance(remembered, Calibration):
-            return remembered  # A disk that has become full was worth another measurement only.
+            # The cached result still works, for example on a disk that is now full.
+            return remembered
         raise DirectoryRefused(
             f"{directory}: measuring the disk failed ({error.strerror}); free some space or"
             " repair the disk, and open it again"
         ) from error
-    with suppress(OSError):  # Then the next opening measures again.
+    with suppress(OSError):  # If this fails, the next open measures again.
         _remember(directory, calibration)
     _logger.info(
         "%s: %s, flush p50 %.1f us; measured because %s",
@@ -108,35 +111,35 @@ def calibrate(directory: Path) -> Calibration:
 
 
 def recall(directory: Path, identity: DiskIdentity) -> Calibration | str:
-    """Return the remembered calibration, or why there is none that can be trusted."""
+    """Return the cached calibration, or the reason why there is no usable one."""
     try:
         with (directory / CALIBRATION_FILE).open("rb") as file:
             data = file.read(_FILE_BYTES_MAX)
     except FileNotFoundError:
         return "it was not measured before"
-    except OSError as error:  # It belongs to root, since an engine was run with sudo once.
+    except OSError as error:  # For example, root owns it because an engine once ran with sudo.
         return f"{CALIBRATION_FILE} cannot be read ({error.strerror})"
     try:
         calibration = msgspec.json.decode(data, type=Calibration)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        return f"{CALIBRATION_FILE} is damaged or of another version"
+        return f"{CALIBRATION_FILE} is damaged or from another version"
     if calibration.format != FORMAT or encode(calibration) != data:
-        return f"{CALIBRATION_FILE} is damaged or of another version"
+        return f"{CALIBRATION_FILE} is damaged or from another version"
     if calibration.identity != identity:
         return "the directory has moved to another disk, or the kernel has changed"
     if calibration.method not in candidate_methods():
-        return f"{calibration.method} does not exist here"
+        return f"the write method {calibration.method} is not available on this system"
     return calibration
 
 
 def is_doubtful(calibration: Calibration) -> bool:
-    """Return whether a result may be a neighbour's fault and is worth another measurement."""
+    """Return whether a result is slow, perhaps due to other load, and may be measured again."""
     is_slow = calibration.flush_ns > FLUSH_NS_INLINE_MAX
     return is_slow and calibration.measurements < _MEASUREMENTS_MAX
 
 
 def faster(old: Calibration, new: Calibration) -> Calibration:
-    """Return the better of two results for one disk, counting both as measured."""
+    """Return the faster of two results for one disk, with their measurement counts added."""
     best = new if new.flush_ns < old.flush_ns else old
     return msgspec.structs.replace(best, measurements=old.measurements + new.measurements)
 
@@ -150,7 +153,7 @@ def encode(calibration: Calibration) -> bytes:
 
 
 def choose(timings: Sequence[Timing]) -> Timing | None:
-    """Return the method to use; timings come in order of preference. None: no method works."""
+    """Choose a method from timings in order of preference. Return None if no method works."""
     usable = [timing for timing in timings if not timing.error]
     if not usable:
         return None
@@ -160,7 +163,7 @@ def choose(timings: Sequence[Timing]) -> Timing | None:
 
 
 def identify_disk(directory: Path) -> DiskIdentity:
-    """Tell this disk, file system and kernel from others."""
+    """Return the identity of the disk, file system and kernel under a directory."""
     mount = find_mount(directory)
     device = os.stat(directory).st_dev
     return DiskIdentity(
@@ -173,13 +176,13 @@ def identify_disk(directory: Path) -> DiskIdentity:
 
 
 def refuse_disk(directory: Path, timings: Sequence[Timing]) -> DirectoryRefused:
-    """Return the error for a file system on which nothing can be made durable."""
+    """Return the error for a file system on which no durable write method works."""
     if not timings:
         return DirectoryRefused(f"opening a directory is not supported on {sys.platform}")
     reasons = "; ".join(f"{timing.method.label}: {timing.error}" for timing in timings)
     return DirectoryRefused(
-        f"{directory}: no way of writing durably works on this file system ({reasons});"
-        " use a directory on a local disk"
+        f"{directory}: no durable write method works on this file system ({reasons}); use a"
+        " directory on a local disk"
     )
 
 

@@ -1,12 +1,12 @@
-"""One process a directory: who may open it, and who has.
+"""Lock a directory so that only one process has it open, and find out which process that is.
 
-The lock is flock on the directory and on its file `lock`: the kernel drops it with the process, so
-nothing a dead process left behind is ever an obstacle. The file says who holds it, for people only;
-that is never trusted. And people remove it, or a cleaner of old files does: then two processes
-could hold locks on two files of one name, but not on the one directory.
+The lock is a flock, which the kernel releases when the process ends, so it cannot go stale. It is
+taken on the file `lock` and also on the directory itself. If a person or a cleanup job removed the
+file, two processes could otherwise each lock a different file of the same name. The file's content
+names the holder, for information only.
 
-A forked child shares the lock with its parent, and would keep it after the parent's death:
-children close theirs at once and may not use the engine.
+A forked child shares its parent's lock and would keep it after the parent dies. So a child closes
+its descriptors at once, and may not use the engine.
 """
 
 from __future__ import annotations
@@ -41,13 +41,13 @@ LOGGER = logger("fusee.disk")
 LOCK_FILE = "lock"
 _HOLDER_BYTES_MAX = 4096
 _OURS = ("superblock", "segment-", "spare-", "runs.db")
-"""What is measured is measured again where it cannot be read."""
-# How file systems say that they have no locks.
+"""Name prefixes of the files that must be accessible. An unreadable calibration is just redone."""
+# The errors of a file system that does not support locks.
 _NO_LOCKS = (errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS)
 
 
 class LockHolder(Struct, frozen=True):
-    """Who holds a directory, as the lock file tells it."""
+    """The process that holds a directory's lock, as recorded in the lock file."""
 
     pid: int
     host: str
@@ -55,7 +55,7 @@ class LockHolder(Struct, frozen=True):
 
 
 class Directory:
-    """A directory that this process, and no other, has open. Made by `acquire`."""
+    """A directory that this process has locked. Create one with `acquire`."""
 
     def __init__(self, path: Path, fds: tuple[int, ...]) -> None:
         self.path = path
@@ -66,9 +66,9 @@ class Directory:
 
     @classmethod
     def acquire(cls, path: Path | str) -> Directory:
-        """Make the directory if there is none, and lock it.
+        """Create the directory if it does not exist, and lock it.
 
-        Raises DirectoryRefused or DirectoryLocked.
+        Raises `DirectoryRefused` or `DirectoryLocked`.
         """
         path = Path(path).absolute()
         check_platform(path)
@@ -105,41 +105,41 @@ class Directory:
         """Raise ForkedEngine in a child forked after `acquire`. Costs one comparison."""
         if self._generation != fork.generation:
             raise ForkedEngine(
-                f"{self.path} was opened by the parent of this process; open an engine of its own"
-                " after os.fork() (with a pre-forking web server: in the worker's lifespan), on a"
-                " directory of its own"
+                f"{self.path} was opened by the parent of this process. Open a separate engine on"
+                " a separate directory after os.fork() (with a pre-forking web server: in the"
+                " worker's lifespan)"
             )
 
     def withhold_release(self, reason: str) -> None:
-        """Keep the lock until the process ends, whatever is released later.
+        """Keep the lock until the process ends, even if `release` is called.
 
-        After a failed buffered flush the page cache shows what the disk does not hold, so
-        opening again from this process would believe in lost data.
+        After a failed buffered flush, the page cache holds data that the disk does not. If this
+        process opened the directory again, it could take that data for durable.
         """
         self.withheld_because = reason
 
     def release(self) -> None:
-        """Let others open the directory. Idempotent; without effect once withheld."""
+        """Release the lock. Idempotent, and does nothing after `withhold_release`."""
         if not self._fds or self.withheld_because:
             return
         fds, self._fds = self._fds, ()
         del _held[self._id]
-        # So that nobody who loses a race for the lock is told of a holder long gone.
+        # Clear the file, so that a process that loses a later race does not report this holder.
         with suppress(OSError):
             os.ftruncate(fds[-1], 0)
         _close(fds)
 
     def close_in_child(self) -> None:
-        """Drop a forked child's share of the lock, which stays the parent's."""
+        """Close a forked child's descriptors of the lock. The parent keeps the lock."""
         _close(self._fds)
         self._fds = ()
 
 
 @contextmanager
 def kept_closed(path: Path) -> Generator[None, None, None]:
-    """Keep everybody from opening a directory, without a change to it, as long as it is read.
+    """Hold a directory's lock while it is read, without changing or creating any file.
 
-    Raises `DirectoryLocked` where somebody has it open. A backup may have no lock file.
+    Raises `DirectoryLocked` if it is open. A backup copy may have no lock file.
     """
     try:
         fds = _open(path, os.O_RDONLY)
@@ -162,7 +162,7 @@ def check_platform(path: Path) -> None:
 
 
 def make_directory(path: Path) -> None:
-    """Make a directory and its parents, readable for their owner only, and durable."""
+    """Durably create a directory and its missing parents, accessible only to their owner."""
     missing: list[Path] = []
     for place in (path, *path.parents):
         if place.exists():
@@ -184,9 +184,9 @@ def check_file_system(path: Path, mount: Mount) -> None:
 
 
 def _check_files(path: Path) -> None:
-    """Refuse files of another user, as a command run as root leaves them.
+    """Refuse files that this user cannot access, such as those left by a command run as root.
 
-    Found out later, by who reads them, they would be taken for damaged.
+    Otherwise recovery would later mistake them for damaged files.
     """
     effective = os.access in os.supports_effective_ids
     for name in os.listdir(path):
@@ -198,16 +198,16 @@ def _check_files(path: Path) -> None:
 
 
 def read_holder(lock_fd: int) -> LockHolder | None:
-    """Return who wrote the lock file, None when it says nothing that can be read."""
+    """Return the holder named in the lock file, or None if the file cannot be parsed."""
     try:
         data = os.pread(lock_fd, _HOLDER_BYTES_MAX, 0)
         return msgspec.json.decode(data, type=LockHolder)
     except (msgspec.DecodeError, UnicodeDecodeError, OSError):
-        # Empty, half written or not ours: the lock counts, not what the file says.
+        # The file is empty, half written or foreign. Only the lock itself matters.
         return None
 
 
-# Locks of this process by (device, inode) of the directory: two paths may lead to one.
+# The locks of this process, by the directory's (device, inode): its path need not be unique.
 _held: dict[tuple[int, int], Directory] = {}
 
 
@@ -221,7 +221,7 @@ fork.call_in_child(_close_in_child)
 
 
 def _open(path: Path, flags: int) -> tuple[int, ...]:
-    """Open a directory and, last, its lock file."""
+    """Return descriptors of a directory and of its lock file, in that order."""
     dir_fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         return dir_fd, os.open(path / LOCK_FILE, flags, 0o600)
@@ -270,8 +270,8 @@ def _locked(path: Path, fds: tuple[int, ...]) -> DirectoryLocked:
 
 def _locked_elsewhere(path: Path, holder: LockHolder | None) -> DirectoryLocked:
     advice = (
-        "one process a directory: run the web server with one worker per host, or stop the"
-        " other process first"
+        "only one process can open a directory: run the web server with one worker per host, or"
+        " stop the other process first"
     )
     if holder is None:
         return DirectoryLocked(f"{path} is open in another process; {advice}")
@@ -283,7 +283,7 @@ def _locked_elsewhere(path: Path, holder: LockHolder | None) -> DirectoryLocked:
 
 
 def _name_holder(lock_fd: int) -> None:
-    """Say who holds the lock, if the disk takes it: a full one is no reason not to open."""
+    """Write this process into the lock file. A failure, such as a full disk, is ignored."""
     now = datetime.fromtimestamp(int(time.time()), UTC)
     holder = LockHolder(os.getpid(), socket.gethostname(), now.isoformat())
     with suppress(OSError):
@@ -296,7 +296,7 @@ def _id_of(fds: tuple[int, ...]) -> tuple[int, int]:
 
 
 def sync_directory(path: Path) -> None:
-    """Make durable which files a directory holds."""
+    """Flush a directory, so that the names of its files are durable."""
     fd = os.open(path, os.O_RDONLY)
     try:
         sync_file(fd)

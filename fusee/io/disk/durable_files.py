@@ -1,7 +1,7 @@
-"""Making names durable: a file's content first, then its name, then the directory.
+"""Create files atomically: flush the content, rename the file, then flush the directory.
 
-Without the last step a crash may forget the name of a file whose content was flushed, and
-without the first a name may survive that leads to nothing.
+Without the first flush, a crash could leave a name with no content. Without the last, it could lose
+the name of a file whose content was flushed.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 UNFINISHED = ".new"
-"""Names that end so belong to files that never came to be; they may be removed at any time."""
+"""The suffix of a file that is still being created. A leftover file of this kind may be removed."""
 
 
 def create_file(dir_fd: int, name: str, chunks: Iterable[bytes | memoryview]) -> None:
-    """Make a whole file appear in a directory, replacing one of the same name."""
+    """Create a file atomically and durably, replacing any file of the same name."""
     fill_file(dir_fd, begin_file(dir_fd, name), name, chunks)
     rename_file(dir_fd, name + UNFINISHED, name)
 
 
 def begin_file(dir_fd: int, name: str) -> int:
-    """Open a new file that has no name yet; nothing else has happened when this fails."""
+    """Open a new file under its temporary name. A failure leaves the directory unchanged."""
     flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
     return os.open(name + UNFINISHED, flags, 0o600, dir_fd=dir_fd)
 
@@ -37,14 +37,14 @@ def give_up_file(dir_fd: int, fd: int, name: str) -> None:
 
 
 def fill_file(dir_fd: int, fd: int, name: str, chunks: Iterable[bytes | memoryview]) -> None:
-    """Fill a file that was begun, and close it. It has no name yet, and is gone if this fails."""
+    """Write, flush and close a file from `begin_file`. On failure, the file is removed."""
     try:
         for chunk in chunks:
             _write_all(fd, chunk)
         sync_file(fd)
         drop_cache(fd)
     except BaseException:
-        # A full disk should not stay full of what nobody can use.
+        # Free the space: the disk may be full.
         os.unlink(name + UNFINISHED, dir_fd=dir_fd)
         raise
     finally:
@@ -58,18 +58,18 @@ def rename_file(dir_fd: int, old: str, new: str) -> None:
 
 
 def drop_cache(fd: int, offset: int = 0, size_bytes: int = 0) -> None:
-    """Forget clean cached pages of a file; a size of 0 means up to its end.
+    """Drop a file's clean pages from the page cache. A size of 0 means up to the end.
 
-    Two reasons: a cached page makes every later O_DIRECT write look it up and drop it, and
-    after a failed flush it may hold what the disk does not.
+    A cached page slows down later O_DIRECT writes, which must find and drop it. After a failed
+    flush, it may also hold data that the disk does not.
     """
     if hasattr(os, "posix_fadvise"):
         os.posix_fadvise(fd, offset, size_bytes, os.POSIX_FADV_DONTNEED)
 
 
 def _write_all(fd: int, chunk: bytes | memoryview) -> None:
-    # A buffered write is legally short above 2 GiB only; anything else is a full disk, which
-    # the next call names. Zero twice would loop, so it is an error.
+    # A buffered write is short only above 2 GiB or on a full disk, which the next call reports. A
+    # write of zero bytes would loop forever, so it is an error.
     view = memoryview(chunk)
     while view:
         written = os.write(fd, view)

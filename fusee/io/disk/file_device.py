@@ -1,17 +1,17 @@
-"""One directory on a real disk: `fusee.log.device.Device` over system calls.
+"""The files of one directory on a real disk: `fusee.log.device.Device` over system calls.
 
-    write    one call that returns when the bytes are on the disk (methods.py)
-    read     past the page cache: after a failed flush the cache shows data that the disk
-             never got, and ext4, XFS and btrfs all mark such pages clean (consensus.md S-8)
-    create   content, then name, then directory (naming.py)
+- A write returns when the bytes are durable (`fusee.io.disk.write_methods`).
+- A read bypasses the page cache. After a failed flush the cache holds data that never reached the
+  disk, and ext4, XFS and btrfs all mark such pages clean (S-8).
+- A file is created atomically (`fusee.io.disk.durable_files`).
 
-The first failure of anything that writes ends writing for good: nobody knows what the disk
-holds, so a second attempt could report success over a hole. Opening is not writing: where the
-system has no descriptor left nothing has happened, and files are opened before they are needed.
-Nor has anything happened to the files that are there when a new one finds no space.
+After the first failed write, the device refuses all further writes. The disk's content is then
+unknown, so a retry could report success although data is missing. Two failures are exempt, because
+they change no existing file: running out of descriptors while opening a file, and running out of
+space while creating one. Files are opened before they are needed.
 
-The directory is held by descriptor, not by path, so that renaming it under a running engine
-cannot make files appear elsewhere.
+The device holds a descriptor of the directory, not its path, so that files still go to the right
+place if the directory is renamed under a running engine.
 """
 
 from __future__ import annotations
@@ -48,18 +48,18 @@ if TYPE_CHECKING:
 _O_DIRECT: int = getattr(os, "O_DIRECT", 0)
 _READ_BYTES_MAX = 1 << 20
 _FILES_OPEN_MAX = 16
-"""Of each kind; a log of hundreds of segments must not use up a process's descriptors."""
-# How file systems say "not with O_DIRECT".
+"""For reading and for writing each. A log with hundreds of segments must not exhaust
+descriptors."""
+# The errors of a file system that does not support O_DIRECT.
 _REFUSALS = (errno.EINVAL, errno.EOPNOTSUPP)
 _NOT_NOW = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
 class FileDevice:
-    """Files of one directory, written durably by one method.
+    """The files of one directory, written durably with one write method.
 
-    Reads (of one thread at a time) and `create` may run beside a write in other threads, as
-    long as they concern other files.
+    `create`, and one read at a time, may run in other threads during a write to a different file.
     """
 
     def __init__(self, directory: Path, method: Method, flush_ns: int) -> None:
@@ -70,10 +70,10 @@ class FileDevice:
         self._is_direct = method is Method.DIRECT
         self._dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         self.buffer = FrameMemory().next
-        """Return so many bytes of aligned scratch memory, valid until the next call."""
+        """Return aligned scratch memory of the given size, valid until the next call."""
         self._staging = Staging()
         self._write_fds: dict[str, int] = {}
-        # file -> (descriptor, whether it reads past the cache)
+        # file -> (descriptor, whether it bypasses the page cache)
         self._read_fds: dict[str, tuple[int, bool]] = {}
         self._retired_fds: list[int] = []
         self._failure: BaseException | None = None
@@ -87,16 +87,16 @@ class FileDevice:
 
     @property
     def failure(self) -> BaseException | None:
-        """What ended writing, None while nothing did."""
+        """The error that disabled writing, or None."""
         return self._failure
 
     @property
     def is_buffered(self) -> bool:
-        """Whether writes pass through the page cache, which lies after a failed flush."""
+        """Whether writes use the page cache, which is unreliable after a failed flush."""
         return not self._is_direct
 
     def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
-        """Write and make durable before returning. Raises OSError, once and for all."""
+        """Write durably. Raises OSError, after which all further writes fail too."""
         assert not (offset | len(data)) & (BLOCK_SIZE - 1), (offset, len(data))
         try:
             fd = self._write_fds[file]
@@ -108,7 +108,7 @@ class FileDevice:
             else:
                 self._put_copied(fd, data, offset)
         except BaseException as error:
-            # Also an interrupt: it may have come between write and flush.
+            # An interrupt counts as a failure too: it may have come between write and flush.
             self._fail(error)
             if isinstance(error, OSError):
                 raise self._named(error, f"write of {len(data)} bytes at {offset}", file) from error
@@ -126,25 +126,25 @@ class FileDevice:
                 raise self._named(error, f"read of {size} bytes at {offset}", file) from error
         finally:
             self._staging.give_back(region)
-        # It opened with O_DIRECT and refuses to read so: stacked file systems do.
+        # Stacked file systems may accept O_DIRECT at open and then refuse the read.
         self._forget_reader(file)
         self._read_fds[file] = (self._open(file, os.O_RDONLY), False)
         return self.read(file, offset, size)
 
     def open_to_write(self, file: str) -> None:
-        """Open what a write needs now, while it may still fail without harm. Raises OSError."""
+        """Open a file ahead of its first write, while a failure is harmless. Raises OSError."""
         if file not in self._write_fds:
             self._open_to_write(file)
 
     def size(self, file: str) -> int:
-        """Return the file's size in bytes, -1 when there is none or writes reach a removed one."""
+        """Return a file's size, or -1 if it is missing or was replaced while open for writing."""
         try:
             found = os.stat(file, dir_fd=self._checked_dir_fd())
         except FileNotFoundError:
             return -1
         fd = self._write_fds.get(file)
         written = found if fd is None else os.fstat(fd)
-        # Both, for some file systems count no links, or number a file anew.
+        # Check both: some file systems do not count links, and some renumber inodes.
         is_other = written.st_nlink == 0 and written.st_ino != found.st_ino
         return -1 if is_other else found.st_size
 
@@ -153,7 +153,7 @@ class FileDevice:
         return [name for name in self._names() if not name.endswith(UNFINISHED)]
 
     def create(self, file: str, chunks: Iterable[bytes | memoryview]) -> None:
-        """Make a whole file appear: content, then name, then directory, each made durable."""
+        """Create a file atomically and durably."""
         self._check_writable(file)
         dir_fd = self._checked_dir_fd()
         fd, writer = self._begin(dir_fd, file)
@@ -190,18 +190,18 @@ class FileDevice:
             self._keep_writer(new, writer)
 
     def remove_unfinished(self) -> list[str]:
-        """Remove what a crash left of `create`; only for the holder of the directory's lock."""
+        """Remove files whose `create` was cut off by a crash. Requires the directory's lock."""
         names = [name for name in self._names() if name.endswith(UNFINISHED)]
         for name in names:
             os.unlink(name, dir_fd=self._dir_fd)
         return names
 
     def free_bytes(self) -> int:
-        """Return how many bytes the file system still has for an ordinary user."""
+        """Return the free space of the file system for an ordinary user, in bytes."""
         return free_bytes(self._checked_dir_fd())
 
     def disable_in_child(self) -> None:
-        """End writing in a forked child: the log is the parent's, who goes on with it."""
+        """Disable writing in a forked child, because the parent still writes the log."""
         self._fail(ForkedEngine("the directory belongs to the parent of this process"))
 
     def close(self) -> None:
@@ -231,7 +231,7 @@ class FileDevice:
         return fd
 
     def _begin(self, dir_fd: int, file: str) -> tuple[int, int]:
-        """Open a new file twice: to fill it, and for the writes that come when it is there."""
+        """Open a new file twice: once to fill it, and once for later durable writes."""
         try:
             fd = begin_file(dir_fd, file)
         except OSError as error:
@@ -245,12 +245,12 @@ class FileDevice:
             raise self._not_opened(error, f"opening it for {self.method.label}", file) from error
 
     def _keep_writer(self, file: str, fd: int) -> None:
-        # Two files at most are being written beside the superblock, and they are the newest.
+        # Close the oldest: only the superblock and the two newest files are still written.
         written = [name for name in list(self._write_fds) if name != SUPERBLOCK]
         if len(written) >= _FILES_OPEN_MAX:
             os.close(self._write_fds.pop(written[0]))
         self._write_fds[file] = fd
-        # Another thread may have closed the device, or failed, while this file was made.
+        # Another thread may have closed the device, or failed, while this file was created.
         if self._is_closed:
             self._forget(file)
         elif self._failure is not None:
@@ -263,7 +263,7 @@ class FileDevice:
             if error.errno not in _REFUSALS:
                 raise self._named(error, "opening it to read", file) from error
             reader = (self._open(file, os.O_RDONLY), False)
-        # The superblock is read back after each write, which must not fail for want of this.
+        # Keep the superblock open: it is read back after each write, and that must not fail.
         segments = [name for name in self._read_fds if name != SUPERBLOCK]
         if len(segments) >= _FILES_OPEN_MAX:
             self._forget_reader(segments[0])
@@ -282,7 +282,7 @@ class FileDevice:
             os.close(reader[0])
 
     def _checked_dir_fd(self) -> int:
-        # A closed number may already belong to somebody's socket.
+        # The number of a closed descriptor may already have been reused, say for a socket.
         if self._is_closed:
             raise OSError(errno.EBADF, "the device is closed", str(self.directory))
         return self._dir_fd
@@ -291,7 +291,7 @@ class FileDevice:
         names: list[str] = []
         dir_fd = self._checked_dir_fd()
         for name in os.listdir(dir_fd):
-            # A file may vanish between listing and looking: then it is none of ours.
+            # A file that vanishes between the listing and the stat is not one of ours.
             with suppress(FileNotFoundError):
                 if stat.S_ISREG(os.stat(name, dir_fd=dir_fd, follow_symlinks=False).st_mode):
                     names.append(name)
@@ -324,7 +324,7 @@ class FileDevice:
                 parts.append(region[:count])
                 done += count
                 if count == 0 or count % BLOCK_SIZE:
-                    # The end of the file; asking on from an unaligned place is an error.
+                    # This is the end of the file. A read from an unaligned offset would fail.
                     break
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
@@ -343,9 +343,9 @@ class FileDevice:
             self._retired_fds.append(self._write_fds.popitem()[1])
 
     def _not_opened(self, error: OSError, what: str, file: str) -> OSError:
-        """Return the error of a call that ended before it wrote anything.
+        """Return the error for a file that could not be opened, before anything was written.
 
-        Too few descriptors pass, and the disk holds what it held. A file that is gone does not.
+        A lack of descriptors or memory is temporary. Any other error disables writing.
         """
         named = self._named(error, what, file)
         if error.errno in _NOT_NOW:
@@ -362,7 +362,8 @@ class FileDevice:
         if self._failure is not None:
             raise OSError(
                 errno.EIO,
-                f"nothing is written after a failure ({self._failure}); restart the process",
+                f"writing is disabled after an earlier failure ({self._failure}); restart the"
+                " process",
                 f"{self.directory}/{file}",
             ) from self._failure
 

@@ -19,7 +19,12 @@ _PROC_LOCKS = Path("/proc/locks")
 
 
 def find_holder(directory: Path) -> LockHolder | None:
-    """Return who has the directory open, None when nobody has. Raises OSError."""
+    """Return the process that has a directory open, or None. Raises OSError.
+
+    Trying to take the lock would briefly keep out an engine that is starting. So this reads the
+    kernel's list of locks. Without that list, it checks whether the process named in the lock file
+    is alive.
+    """
     named = None
     locked: list[os.stat_result] = []
     with suppress(FileNotFoundError):
@@ -44,14 +49,14 @@ def find_holder(directory: Path) -> LockHolder | None:
 def holder_among(
     locks: str, device: tuple[int, int], inode: int, named: LockHolder | None
 ) -> LockHolder | None:
-    """Return who holds the lock of a file or directory, by the text of /proc/locks.
+    """Return the holder of the lock on a file or directory, given the text of /proc/locks.
 
-    Some file systems (btrfs, overlayfs) have another device number there than stat gives;
-    then the pid that the lock file names decides.
+    For some file systems (btrfs, overlayfs), /proc/locks shows another device number than stat
+    does. A lock then matches if its pid is the one in the lock file.
     """
     for line in locks.splitlines():
         fields = line.split()
-        # 1: FLOCK  ADVISORY  WRITE 712 fe:00:131074 0 EOF; waiting ones have -> behind the number
+        # "1: FLOCK  ADVISORY  WRITE 712 fe:00:131074 0 EOF". A waiter has "->" after the "1:".
         if len(fields) < 6 or fields[1] != "FLOCK":
             continue
         major, minor, number = fields[5].split(":")
@@ -65,7 +70,7 @@ def holder_among(
 
 def _lives(named: LockHolder) -> bool:
     if named.host != socket.gethostname():
-        return True  # It cannot be asked; better to refuse than to read under its hands.
+        return True  # A process on another host cannot be checked, so assume that it is writing.
     try:
         os.kill(named.pid, 0)
     except ProcessLookupError:

@@ -1,7 +1,7 @@
-"""What lies under a directory: its file system, and the disk as far as the system tells.
+"""Identify the file system and the disk under a directory, as far as the system reports them.
 
-Everything here is for people and for caution (an identity to compare, a name to print); no
-byte on disk depends on it. Where the system says nothing we say "unknown", never a guess.
+The results are printed, compared and used for safety warnings. The log's format does not depend on
+them. What the system does not report is "unknown", never a guess.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ _SYS_BLOCK = Path("/sys/dev/block")
 
 
 class Mount(Struct, frozen=True):
-    """The file system a path is on; `fs_type` is "unknown" where the system does not tell."""
+    """The file system that holds a path. `fs_type` is "unknown" if the system does not report
+    it."""
 
     mount_point: str
     fs_type: str
@@ -38,7 +39,7 @@ class Disk(Struct, frozen=True):
 
 
 WITHOUT_END = 1 << 62
-"""The free bytes of a file system that does not say how large it is."""
+"""The free space assumed for a file system that reports no size."""
 UNKNOWN_MOUNT = Mount(mount_point="", fs_type="unknown", source="unknown")
 
 
@@ -49,22 +50,22 @@ def find_mount(path: Path) -> Mount:
     try:
         text = Path("/proc/self/mountinfo").read_text()
     except OSError:
-        # Some sandboxes hide /proc; that is no reason not to run there.
+        # Some sandboxes hide /proc. The engine can still run there.
         return UNKNOWN_MOUNT
     return mount_of(os.path.realpath(path), parse_mountinfo(text))
 
 
 def free_bytes(place: Path | int) -> int:
-    """Return how many bytes a file system has for an ordinary user, by a path or a descriptor.
+    """Return a file system's free space for an ordinary user, given a path or a descriptor.
 
-    One without a size, as a tmpfs may be, has no free space either by its own numbers.
+    A file system without a size limit, such as some tmpfs mounts, reports 0 and counts as endless.
     """
     numbers = os.statvfs(place)
     return numbers.f_bavail * numbers.f_frsize if numbers.f_blocks else WITHOUT_END
 
 
 def mount_of(path: str, mounts: list[Mount]) -> Mount:
-    """Return the mount with the longest matching mount point; the last of equals hides the rest."""
+    """Return the mount with the longest matching mount point; among equals, the latest."""
     found = UNKNOWN_MOUNT
     for mount in mounts:
         is_under = mount.mount_point in ("/", path) or path.startswith(mount.mount_point + "/")
@@ -87,7 +88,7 @@ def parse_mountinfo(text: str) -> list[Mount]:
 
 
 def find_disk(path: Path) -> Disk | None:
-    """Return the disk under a path, None where there is none of our own to see.
+    """Return the disk under a path, or None if there is no local block device.
 
     tmpfs, overlay and network file systems have device numbers without a block device.
     """
@@ -105,8 +106,7 @@ def disk_at(entry: Path) -> Disk | None:
     if (block / "partition").exists():
         block = block.parent
     below = sorted((block / "slaves").glob("*"))
-    # LVM and dm-crypt on one disk: the disk is what can lose power. Of several disks there is
-    # no one answer.
+    # For LVM or dm-crypt on one disk, describe that disk. Several disks have no single answer.
     if len(below) == 1:
         return disk_at(below[0])
     name = block.name
@@ -119,8 +119,8 @@ def disk_at(entry: Path) -> Disk | None:
 
 
 def _protection(name: str, cache: str, *, stacked: bool) -> PowerLossProtection:
-    # Physical disks tell whether they have a volatile cache; one without has nothing to lose
-    # when power goes. What a virtual disk says describes its host's settings, not the hardware.
+    # A physical disk reports whether it has a volatile cache, and without one it loses nothing in a
+    # power cut. A virtual disk's report describes the host's settings, not the hardware.
     if stacked or not name.startswith(("nvme", "sd")):
         return "unknown"
     if cache == "write through":

@@ -1,9 +1,7 @@
-"""A directory of Fusee that appears whole or not at all.
+"""Create a Fusee directory atomically.
 
-    NAME.unfinished ──everything in it written and durable──> NAME
-
-What a crash leaves has the other name, under which no engine looks, and the next attempt begins
-with removing it.
+The directory is written durably as NAME.unfinished and then renamed to NAME. No engine opens what a
+crash leaves under the temporary name, and the next attempt removes it.
 """
 
 from __future__ import annotations
@@ -27,16 +25,17 @@ UNFINISHED = ".unfinished"
 
 
 def check_new(path: Path) -> None:
-    """Raise `DirectoryRefused` unless a directory can be made at a path: nothing is there yet."""
+    """Raise `DirectoryRefused` if anything exists at the path."""
     if os.path.lexists(path):
-        raise DirectoryRefused(f"{path} is there already; name a path that is not")
+        raise DirectoryRefused(f"{path} already exists; choose a path that does not")
 
 
 def create_directory(path: Path, fill: Callable[[FileDevice], T]) -> T:
-    """Make a directory with what `fill` writes; return what that returns.
+    """Create a directory with the files that `fill` writes, and return the result of `fill`.
 
-    Raises `DirectoryRefused`, `DirectoryLocked` while another process makes the same one, and what
-    `fill` raises but for an OSError, which is a refusal too; then there is none.
+    Raises `DirectoryRefused`, also for an OSError from `fill`, or `DirectoryLocked` while another
+    process is creating the same directory. Other errors of `fill` propagate. After any error, the
+    directory does not exist.
     """
     path = path.absolute()
     check_new(path)
@@ -44,7 +43,7 @@ def create_directory(path: Path, fill: Callable[[FileDevice], T]) -> T:
         return _create(path, fill)
     except OSError as error:
         raise DirectoryRefused(
-            f"{path} cannot be made: {error}. See to the disk, or name a path on another one"
+            f"{path} cannot be created: {error}. Check the disk, or choose a path on another one"
         ) from error
 
 
@@ -62,7 +61,7 @@ def _create(path: Path, fill: Callable[[FileDevice], T]) -> T:
         _give_name(unfinished, path)
         return filled
     except BaseException:
-        # A full disk should not stay full of what nobody can use.
+        # Free the space: the disk may be full.
         shutil.rmtree(unfinished, ignore_errors=True)
         raise
     finally:
@@ -70,7 +69,7 @@ def _create(path: Path, fill: Callable[[FileDevice], T]) -> T:
 
 
 def _remove_files(unfinished: Path) -> None:
-    """Remove what a crash has left; the lock is ours, and stays. Calibration sees to its own."""
+    """Remove the files of a crashed attempt, except the lock. Calibration removes its own."""
     for place in unfinished.iterdir():
         if place.name != LOCK_FILE and not place.is_dir():
             place.unlink()

@@ -1,9 +1,8 @@
-"""Reading the next piece of a log while the last one is being checked.
+"""Read the next part of a log in a thread while the scan checks the previous part.
 
-Half of the time of opening a long log would be spent waiting for reads that the disk could do
-meanwhile. One thread reads one piece ahead; what it read is used only where it covers a whole
-request. Anything else, an error too, is asked of the device again, by the caller itself: so
-what a scan sees is what it would see without this.
+Without this, half the time of opening a long log is spent waiting for reads. The prefetched data is
+used only if it covers a whole request. In every other case, including an error, the caller reads
+from the device itself, so prefetching never changes what a scan sees.
 """
 
 from __future__ import annotations
@@ -17,11 +16,11 @@ if TYPE_CHECKING:
     from fusee.log.recovery.read_window import ReadFunction
 
 _SMALL_BYTES = READ_BYTES // 4
-"""Below this a request is a look at something, and no reason to leave the place."""
+"""A smaller read is an isolated look-up, and does not move the prefetch position."""
 
 
 class ReadAhead:
-    """A `ReadFunction` for one scan. Close it before anybody else reads; a `with` does."""
+    """A prefetching reader for one scan. Leave its `with` block before any other read."""
 
     def __init__(self, read: ReadFunction) -> None:
         self._read = read
@@ -38,7 +37,7 @@ class ReadAhead:
         self._pool.shutdown()
 
     def read(self, file: str, offset: int, size: int) -> bytes:
-        """Read as the device does, and let the piece behind this one be read meanwhile."""
+        """Read as the device does, and start prefetching the bytes that follow."""
         if file == self._file and self._start <= offset <= self._end:
             if offset + size > self._end:
                 self._take(offset)
@@ -63,13 +62,13 @@ class ReadAhead:
         self._coming = self._pool.submit(self._read, self._file, self._end, READ_BYTES)
 
     def _take(self, offset: int) -> None:
-        """Add what was read ahead to what is known from `offset` on; nothing if that failed."""
+        """Add the prefetched data, if it was read, and drop the buffer before `offset`."""
         coming = self._coming
         if coming is not None and coming.exception() is None:
             self._known = self._known[offset - self._start :] + coming.result()
             self._start, self._coming = offset, None
 
     def _wait(self) -> None:
-        """Wait until nobody else reads: a device has one reader at a time."""
+        """Wait for the prefetch to end, because a device allows one reader at a time."""
         if self._coming is not None:
             self._coming.exception()

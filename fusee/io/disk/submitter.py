@@ -1,26 +1,26 @@
-"""Hands writes to the device, inline or through one thread, and reports on the owner's thread.
+"""Run durable writes inline or in a writer thread, and report them on the owner's thread.
 
     submit ─┬─ inline ── device.write ── on_done            all in one call
             └─ thread ── device.write ── publish, ring ── (loop) receive ── on_done
 
-One write in flight: the next one takes everything appended since, so a queue here would only
-hide records from the batch they could share. Nothing is retried; a failed device refuses by
-itself.
+    owner    hand over, wait ── turn ── turn ── turn, wait a little ── turn ── ...
+    writer          take it, signal ──── write ────────── signal, ring
 
-All methods belong to the owner's thread.
+Only one write is in flight. The next write takes everything appended in the meantime, so a queue
+here would only split records that could share a batch. A failed write is not retried. Call all
+methods on the owner's thread.
 
-The GIL. The writer needs it for a moment before its system call and again after, and the
-owner, busy with turns, does not give it up by itself for 5 ms. To release and take it back at
-once (sched_yield, or a selector polled with no timeout, as every loop does) is worse than
-nothing: a waiter is too slow to take it, and each attempt restarts its 5 ms. Measured: writes
-that starve for seconds. So the owner waits in earnest, on a lock that the writer opens, but
-only when the writer can be there:
+The writer needs the GIL briefly before and after its system call, but a busy owner keeps the GIL
+for 5 ms. Releasing it and retaking it at once (sched_yield, or a poll with no timeout, as every
+event loop does) makes things worse: the writer is too slow to take it, and each attempt restarts
+the 5 ms, so writes starve for seconds. The owner therefore blocks on a lock that the writer
+releases, but only when the writer is likely to be ready:
 
     owner    hand over, wait ── turn ── turn ── turn, wait a little ── turn ── ...
     writer          take it, signal ──── write ────────── signal, ring
 
-`yield_gil` at the end of each turn is that second wait; it costs one look at the clock until
-the write is due (bench/submit_switch.py has the figures).
+`yield_gil`, called after each turn, is the second wait. Until the write is due, it costs one clock
+read. bench/submit_switch.py has the figures.
 """
 
 from __future__ import annotations
@@ -40,38 +40,38 @@ if TYPE_CHECKING:
     from fusee.log.device import Device
 
 OnDone = Callable[[BaseException | None], None]
-"""Told how a write ended: None is durable."""
+"""Receives the error of a write, or None if the write is durable."""
 
 MakeSubmitter = Callable[["Device", Wake, "Clock"], "Submitter"]
-"""How a log gets its way to the disk."""
+"""Creates the submitter of a log."""
 
 _Write = tuple[str, int, "bytes | memoryview", OnDone]
 _BEGIN_S_MAX = 0.001
-"""How long the owner waits for the writer to begin; it needs some 30 us unless the CPU is taken."""
+"""How long the owner waits for the writer to start. It needs about 30 us if a CPU is free."""
 _YIELD_S = 0.00005
-"""How long one yield waits; long enough that the writer surely runs if it can."""
+"""How long one yield waits: long enough for a runnable writer to take the GIL."""
 _DUE_NUMERATOR, _DUE_DENOMINATOR = 3, 4
-"""From this part of the calibrated flush on a write may be over, ..."""
+"""The owner starts yielding after this fraction of the calibrated flush time."""
 _YIELDS_A_FLUSH = 16
-"""... and so often a flush the owner finds out."""
+"""From then on, it yields this many times per flush time."""
 
 
 class Submitter:
-    """One owner's way to the disk."""
+    """Runs the durable writes of one log, one at a time."""
 
     def __init__(
         self, device: Device, wake: Wake, clock: Clock, *, is_owner_busy: bool = True
     ) -> None:
-        """`is_owner_busy`: the owner goes on working after a submit, and keeps the GIL.
+        """Set `is_owner_busy` if the owner keeps computing, and holding the GIL, after a submit.
 
-        An owner that soon sleeps in its loop gives the GIL away there, and would only hear
-        others later if it waited for the writer first.
+        An owner that soon sleeps in its event loop releases the GIL there. Waiting for the writer
+        would only delay its network reads.
         """
         self.busy = False
-        """Whether a write is with the thread. Read only."""
+        """Whether the thread has a write in flight. Read only."""
         self.mode = SubmitMode(device.flush_ns)
         self.measurements: Measurements | None = None
-        """Takes the sizes and durations of writes, if the engine has a health endpoint."""
+        """Records the sizes and durations of writes, if the engine has a health endpoint."""
         self._device = device
         self._is_owner_busy = is_owner_busy
         self._wake = wake
@@ -81,7 +81,7 @@ class Submitter:
         self._due_ns = device.flush_ns * _DUE_NUMERATOR // _DUE_DENOMINATOR
         self._yield_every_ns = device.flush_ns // _YIELDS_A_FLUSH
         self._yield_at_ns = 0
-        # Closed while the owner waits; opened by the writer only, closed by the owner only.
+        # The lock on which the owner waits. Only the owner acquires it, and the writer releases it.
         self._signal = Lock()
         self._signal.acquire()
         self._ended: tuple[OnDone, BaseException | None, int] | None = None
@@ -89,13 +89,13 @@ class Submitter:
         self._is_closed = False
 
     def report_through(self, run: Callable[[Callable[[], None]], None]) -> None:
-        """Let `run` call the function that reports a write of the thread, on the owner's loop."""
+        """Wrap the completion callback of each threaded write in `run`, on the owner's loop."""
         self._wakeup = Wakeup(self._wake, partial(run, self._receive))
 
     def submit(self, file: str, offset: int, data: bytes | memoryview, on_done: OnDone) -> None:
-        """Start a durable write; `data` stays untouched until `on_done`.
+        """Start a durable write. The caller must not change `data` until `on_done` is called.
 
-        Inline, `on_done` has run when this returns.
+        After an inline write, `on_done` has already run when this returns.
         """
         assert not self.busy, "one write in flight"
         assert not self._is_closed, "submit after close"
@@ -111,7 +111,7 @@ class Submitter:
         except BaseException as error:
             on_done(error)
             if not isinstance(error, Exception):
-                # Ctrl-C belongs to the application; the engine has been told that it stops.
+                # Ctrl-C must reach the application. `on_done` has already stopped the engine.
                 raise
             return
         now_ns = self._clock_ns()
@@ -123,15 +123,15 @@ class Submitter:
 
     def yield_gil(self) -> None:
         """Let the writer thread have the GIL if it may need it. Call after each turn."""
-        # A write that has ended waits for the loop, not for the GIL.
+        # A finished write waits for the event loop, not for the GIL.
         if self.busy and self._ended is None and self._clock_ns() >= self._yield_at_ns:
             self._signal.acquire(timeout=_YIELD_S)
             self._yield_at_ns = self._clock_ns() + self._yield_every_ns
 
     def close(self, timeout_s: float = 5.0) -> bool:
-        """Wait for the write in flight and end the thread; True when nothing is left.
+        """Wait for the write in flight and stop the thread. Return whether both have ended.
 
-        False means that a write hangs in the system: the device must stay open then.
+        False means that a write hangs in the kernel, so the device must stay open.
         """
         self._is_closed = True
         thread, self._thread = self._thread, None
@@ -139,12 +139,12 @@ class Submitter:
             return not self.busy
         self._writes.put(None)
         thread.join(timeout_s)
-        # The loop may never turn again, so the last report is made here.
+        # The event loop may never run again, so report the last write here.
         self._receive()
         return not thread.is_alive()
 
     def _has_thread(self) -> bool:
-        """Whether there is a writer. Where the system gives no more threads the owner writes."""
+        """Start the writer thread if needed. Return False if the system refuses a new thread."""
         if self._thread is None:
             # Daemon: a disk that hangs must not keep the process from ending.
             thread = Thread(target=self._work, name="fusee-writer", daemon=True)
@@ -157,7 +157,7 @@ class Submitter:
 
     def _hand_over(self, write: _Write) -> None:
         self.busy = True
-        # What the last write signalled and nobody waited for.
+        # Consume any signal left over from the previous write.
         self._signal.acquire(blocking=False)
         self._writes.put(write)
         if self._is_owner_busy:
@@ -187,10 +187,10 @@ class Submitter:
             except BaseException as error:
                 failure = error
             self._ended = (on_done, failure, self._clock_ns() - start_ns)
-            # Before the bell, which gives the GIL away when it writes to the loop's socket.
+            # Signal first: the wakeup releases the GIL when it writes to the loop's socket.
             self._open_signal()
             self._wakeup.ring()
-            # Not to keep a frame or an error alive until the next write.
+            # Do not keep the frame or the error alive until the next write.
             del write, data, on_done, failure
 
     def _open_signal(self) -> None:

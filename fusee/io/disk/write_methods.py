@@ -1,11 +1,10 @@
-"""The ways to make 4 KiB durable, and nothing else about files.
+"""The system calls that make a write durable.
 
-A method is a pair: how a file is opened, and a function `put(fd, data, offset)` that
-returns only when the bytes are on the disk. Which one is fastest is a property of the
-device and is measured (`fusee.io.disk.calibration`), not guessed.
+A method consists of flags for opening a file and a function `put(fd, data, offset)` that returns
+when the bytes are durable. The fastest method depends on the device, so `fusee.io.disk.calibration`
+measures it.
 
-`put` is the hottest call of the engine, hence plain functions with the system call bound
-once and no object around them.
+`put` is on the engine's hottest path, so each one is a plain function around the system call.
 """
 
 from __future__ import annotations
@@ -22,8 +21,10 @@ if sys.platform != "win32":
 Put = Callable[[int, "bytes | memoryview", int], None]
 
 _RWF_DSYNC: int = getattr(os, "RWF_DSYNC", 0)
-"""0 in a Python that was built against an old C library, as conda's is, whatever the kernel.
-There the file is opened with O_DSYNC, which asks the same of every write."""
+"""Zero in a Python built against an old C library, such as conda's, whatever the kernel.
+
+The file is then opened with O_DSYNC, which has the same effect on every write.
+"""
 
 
 class Method(StrEnum):
@@ -35,7 +36,7 @@ class Method(StrEnum):
 
     @property
     def label(self) -> str:
-        """What people call it."""
+        """The name shown in logs and reports."""
         return _TITLES[self]
 
 
@@ -51,7 +52,7 @@ def candidate_methods() -> tuple[Method, ...]:
     if sys.platform == "linux":
         return (Method.DIRECT, Method.BUFFERED)
     if sys.platform == "darwin":
-        # fsync alone leaves the data in the drive's cache there, so nothing else is durable.
+        # On macOS, fsync leaves the data in the drive's cache, so only this method is durable.
         return (Method.FULLFSYNC,)
     return ()
 
@@ -78,7 +79,7 @@ def sync_file(fd: int) -> None:
 
 
 def short_write(written: int, size_bytes: int, offset: int) -> OSError:
-    """Return the error for a write that the system cut short without saying why."""
+    """Return the error for a write that was cut short without an error code."""
     return OSError(
         errno.EIO,
         f"the system wrote {written} of {size_bytes} bytes at offset {offset} and gave no error;"

@@ -1,4 +1,4 @@
-"""Waiting for what blocks without blocking the application's loop."""
+"""Run blocking work in background threads, so that it does not stall an event loop."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 END_S_MAX = 5.0
-"""How long a cancelled wait stays for the work to end. A disk that hangs ends nothing."""
+"""How long a cancelled wait blocks for the work to end. Work on a hung disk never ends."""
 BREAKS_MAX = 100
 
 
 class StillWorking(Exception):
-    """The wait was cancelled and the work, which cannot be, has not ended."""
+    """The wait was cancelled, but the work could not be interrupted and is still running."""
 
 
 async def run_in_background(
@@ -28,11 +28,10 @@ async def run_in_background(
     *,
     break_off: Callable[[], object] | None = None,
 ) -> T:
-    """Do work beside the loop; return or raise what it does.
+    """Run `work` in a background job. Return its result, or raise its exception.
 
-    When this is cancelled, the work has ended all the same before it returns, so that what it
-    used can be released; `break_off` makes it end early. Raises `StillWorking` from the
-    cancellation where it does not end.
+    On cancellation, this calls `break_off` to interrupt the work and blocks until the work ends, so
+    that the caller can release its resources. Raises `StillWorking` if it does not end in time.
     """
     done: asyncio.Future[T] = asyncio.get_running_loop().create_future()
     ended: list[bool] = []
@@ -54,7 +53,7 @@ async def run_in_background(
     try:
         return await done
     except asyncio.CancelledError as cancelled:
-        # Again and again: an interrupt between two statements of SQLite ends neither of them.
+        # Interrupt repeatedly: SQLite ignores an interrupt that arrives between two statements.
         for _ in range(BREAKS_MAX):
             if break_off is not None:
                 break_off()

@@ -1,7 +1,7 @@
-"""The real clock: the only place where production code reads time.
+"""The system clock.
 
-Its monotonic time goes on while the machine sleeps. A primary that wakes would else still have the
-right to act that it had a day ago (GN-4), and to an engine the wall clock would seem to jump.
+Its monotonic time keeps counting while the machine is suspended. Otherwise a primary would wake
+with its old right to act intact (GN-4), and the engine would see the wall clock jump.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import partial
 
 
 class SystemClock:
-    """`fusee.base.clock.Clock` by the operating system."""
+    """Implements `fusee.base.clock.Clock` with the operating system's clocks."""
 
     __slots__ = ()
 
@@ -20,11 +20,11 @@ class SystemClock:
         """Microseconds since 1970 by the wall clock, which may step back."""
         return time.time_ns() // 1000
 
-    # No functions of ours: a Python frame less on every turn.
+    # Bind the C function directly, which saves a Python frame on every turn.
     if sys.platform == "win32":
         monotonic_ns = staticmethod(time.monotonic_ns)
     else:
-        # On macOS CLOCK_MONOTONIC goes on as well, though `time.monotonic` does not.
+        # On macOS, CLOCK_MONOTONIC counts during sleep, although `time.monotonic` does not.
         monotonic_ns = staticmethod(
             partial(time.clock_gettime_ns, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
         )

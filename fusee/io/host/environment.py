@@ -1,7 +1,7 @@
-"""What an engine takes from the process around it: time, chance, and threads.
+"""What an engine takes from its process: time, randomness and threads.
 
-Everything else that it does follows from its inputs. The simulator brings a world of its own
-in which the same code runs on one thread; nothing in the engine asks which one it is in.
+Everything else that an engine does is determined by its inputs. The simulator passes its own
+`Environment`, in which the same code runs deterministically on one thread.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Threads(Protocol):
 
     @property
     def unfinished(self) -> int:
-        """How many functions wait or run."""
+        """The number of functions that are queued or running."""
         ...
 
     def submit(
@@ -49,42 +49,42 @@ class Threads(Protocol):
         ...
 
     def close(self) -> None:
-        """Tell nobody anything any more. Idempotent."""
+        """Stop reporting results. Idempotent."""
         ...
 
 
 class BackgroundJob(Protocol):
-    """Work that goes on beside the owner's loop."""
+    """Work that runs outside the owner's event loop."""
 
     def join(self, timeout: float | None = None) -> None:
-        """Wait for its end, at most so many seconds."""
+        """Wait for the work to end, for at most `timeout` seconds."""
         ...
 
 
 class NeverDone:
-    """Work that nobody does."""
+    """A job with no work in progress."""
 
     def join(self, timeout: float | None = None) -> None:
         """There is nothing to wait for."""
 
 
 def run_here(work: Callable[[], None], name: str) -> BackgroundJob:
-    """Do work at once, on the thread that asks for it."""
+    """Run `work` at once, on the calling thread."""
     work()
-    return NeverDone()  # Any more.
+    return NeverDone()
 
 
 def thread_apart(work: Callable[[], None], name: str) -> BackgroundJob:
-    """Do work in a daemon thread of its own. Raises RuntimeError if the system gives no more."""
+    """Run `work` in a new daemon thread. Raises RuntimeError if the system refuses the thread."""
     thread = Thread(target=work, name=name, daemon=True)
     thread.start()
     return thread
 
 
 def thread_aside(work: Callable[[], None], name: str) -> BackgroundJob:
-    """Do work in a daemon thread of its own; here and now where the system gives no more threads.
+    """Run `work` in a new daemon thread, or inline if the system refuses the thread.
 
-    It keeps the loop for some milliseconds then. Undone it would leave a store without a batch.
+    Inline work blocks the loop for a few milliseconds, but the run store must not miss a batch.
     """
     try:
         return thread_apart(work, name)
@@ -93,15 +93,15 @@ def thread_aside(work: Callable[[], None], name: str) -> BackgroundJob:
 
 
 class PeriodicCheck(Protocol):
-    """Something is looked at beside the owner's loop, again and again."""
+    """A function that is called periodically, outside the owner's event loop."""
 
     def close(self) -> None:
-        """Look no more. Idempotent, and does not wait for long."""
+        """Stop the calls. Idempotent, and does not block for long."""
         ...
 
 
 class ThreadPeriodicCheck:
-    """Looks every so many seconds, in a daemon thread of its own."""
+    """Calls a function every `period_s` seconds in its own daemon thread."""
 
     __slots__ = ("_closed", "_look", "_period_s", "_thread")
 
@@ -113,9 +113,9 @@ class ThreadPeriodicCheck:
         self._thread.start()
 
     def close(self) -> None:
-        """Look no more."""
+        """Stop the calls."""
         self._closed.set()
-        # Bounded: a look that hangs in somebody's log handler must not keep the engine open.
+        # A check that hangs in the application's log handler must not keep the engine open.
         self._thread.join(1.0)
 
     def _run(self) -> None:
@@ -129,27 +129,27 @@ class Environment:
 
     clock: Clock = field(default_factory=SystemClock)
     entropy: Callable[[int], bytes] = os.urandom
-    """Returns so many random bytes: identities, and what workflow code draws."""
+    """Returns the given number of random bytes, for IDs and for workflows' random values."""
     random: Random = field(default_factory=Random)
-    """Spreads retries."""
+    """The source of jitter for retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
     run_aside: Callable[[Callable[[], None], str], BackgroundJob] = thread_aside
     run_apart: Callable[[Callable[[], None], str], BackgroundJob] = thread_apart
-    """For what may take minutes, and can wait for a thread."""
+    """Starts a job that may take minutes. It never runs inline: the caller retries instead."""
     give_way: Callable[[], None] = field(default_factory=GilYielder)
-    """Lets the owner's thread run, in work beside it that takes long."""
+    """Called by long background jobs to let the owner's thread take the GIL."""
     clock_look_s: float = 1.0
-    """How long to trust that nobody sets the wall clock: due times are looked at so often."""
+    """How often due times are compared with the wall clock, in case the clock was set."""
     park_after_s: float = 5.0
-    """Code that has waited for so long leaves memory, at the latest after twice as long."""
+    """A run that has waited this long is parked, at the latest after twice this time."""
     turns_max: int = TURNS_PER_ITERATION_MAX
-    """So many turns, and timers, before the application's own tasks have their turn."""
+    """The most turns and timers that run before the engine yields to the application's tasks."""
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
-    """What is called for a step: its own function, or what a test puts in its place, which is
-    async where the step's own function is."""
+    """Returns the function to call for a step. A test may return a substitute, which must be async
+    if the step's own function is."""
     look_aside: Callable[[Callable[[], None], float, str], PeriodicCheck] = ThreadPeriodicCheck
-    """Calls a function every so many seconds, also while the owner's loop stands still."""
+    """Starts calling a function periodically, even while the owner's loop is blocked."""
     python: str = field(default_factory=platform.python_version)
-    """Recorded with each start, for a text that says what has changed since."""
+    """The Python version recorded with each start, so that a replay error can name a change."""
     timing: ProtocolTiming | None = None
-    """How long a replica waits for the others of its group, where not as long as usual."""
+    """The replication timeouts, or None for the defaults."""

@@ -1,8 +1,8 @@
-"""Noticing os.fork() without asking for a pid on every call.
+"""Detect os.fork() cheaply, and keep descriptors out of forked children.
 
-A counter that only ever grows in a freshly forked child: whoever remembers the count of the
-time it was made compares two ints. Holders of descriptors that a child must not keep (a lock
-would outlive its owner in it) name a function to be called in the child, or the descriptor.
+`generation` increases in each forked child, so an object detects a fork by comparing two ints
+instead of calling getpid. Code that holds a descriptor that a child must not keep, such as a lock,
+registers either the descriptor or a function to call in the child.
 """
 
 from __future__ import annotations
@@ -19,40 +19,44 @@ generation: int = 0
 
 _in_child: list[Callable[[], None]] = []
 _kept: dict[int, tuple[int, int]] = {}
-"""Descriptors that are for this process only, and what each of them is."""
+"""The descriptors to close in children, each with the identity of its file."""
 
 
 def call_in_child(function: Callable[[], None]) -> None:
-    """Have a function called in every forked child, before anything else runs there."""
+    """Register a function to call in every forked child, before other code runs there."""
     _in_child.append(function)
 
 
 def keep_from_children(fd: int) -> None:
-    """Let a socket lead nowhere in forked children.
+    """Close a socket in every forked child.
 
-    One that outlives this process, as workers of a pool do, would hold its port and connections.
+    A child that outlives this process, such as a pool worker, would otherwise keep the port and the
+    connections open.
     """
     with suppress(OSError):  # It is closed already.
         _kept[fd] = identity(fd)
 
 
 def forget(fd: int) -> None:
-    """A socket is about to be closed."""
+    """Unregister a socket that is about to be closed."""
     _kept.pop(fd, None)
 
 
 def identity(file: int | os.PathLike[str]) -> tuple[int, int]:
-    """Return device and inode: what a descriptor or a name leads to, in parent and child alike."""
+    """Return the device and inode of a descriptor or path. A fork does not change them."""
     status = os.stat(file)
     return status.st_dev, status.st_ino
 
 
 def _leave_sockets() -> None:
-    """Their numbers stay taken: what has them here would else close whatever gets them next."""
+    """Point the sockets' descriptors at /dev/null.
+
+    The numbers must stay in use, or the inherited socket objects would later close unrelated files.
+    """
     for fd, kept in _kept.items():
         with suppress(OSError):
             if identity(fd) == kept:
-                os.close(fd)  # First: there may be no descriptor left for another file.
+                os.close(fd)  # Close first, in case no other descriptor is free.
                 nowhere = os.open(os.devnull, os.O_RDWR)
                 if nowhere != fd:
                     os.dup2(nowhere, fd, inheritable=False)

@@ -1,8 +1,8 @@
-"""Work beside the owner's loop lets that run, but not for most of the time.
+"""Share the interpreter lock (GIL) between an event loop and other threads.
 
-A loop that comes back from its disk needs the GIL for some 100 µs, and would wait 5 ms for it. So
-who works beside it pauses each 300 µs. But a loop that computes keeps the GIL until somebody takes
-it: beside one, 20,000 rows of the run store took twelve times as long as alone, in 1,300 pauses.
+CPython lets a busy thread keep the GIL for 5 ms, which is far longer than a commit should take.
+`GilYielder` makes a background job give it up sooner. `SwitchInterval` shortens the interval for
+the whole process.
 """
 
 from __future__ import annotations
@@ -14,15 +14,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 PAUSE_S = 0.00005
-"""What another thread needs to wake up and take the GIL."""
+"""The time that another thread needs to wake up and take the GIL."""
 TAKEN_S = 0.004
-"""Who has kept the GIL for so long did not give it back. Python shares it between him and who works
-here, without pauses."""
+"""A pause this long means that the other thread is CPU-bound and did not return the GIL.
+
+The job then skips its pauses for a while, and leaves the sharing to Python.
+"""
 TAKEN_PARTS = 9
 
 
 class GilYielder:
-    """Lets the owner's thread run. Called now and then by the one thread that works beside it."""
+    """Lets the owner's thread take the GIL. One background thread calls it about every 300 µs.
+
+    A loop that returns from a disk write needs the GIL for about 100 µs, and would otherwise wait 5
+    ms for it. But a CPU-bound loop keeps the GIL after every pause, which made 20,000 rows of the
+    run store take twelve times as long. So the pauses back off when they turn out long.
+    """
 
     __slots__ = ("_clock", "_not_before", "_sleep")
 
@@ -42,5 +49,5 @@ class GilYielder:
         self._sleep(PAUSE_S)
         ended = self._clock()
         took = ended - begun
-        # As long as the loop had it, so that it waits no longer than it takes itself.
+        # Run for at least as long as the loop just did before pausing again.
         self._not_before = ended + (took if took < TAKEN_S else TAKEN_PARTS * took)

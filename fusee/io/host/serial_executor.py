@@ -15,11 +15,14 @@ if TYPE_CHECKING:
 
 CLOSE_S_MAX = 10.0
 AGAIN_S = 0.05
-"""How soon a thread is asked for again."""
+"""The delay before retrying when the system refuses a new thread."""
 
 
 class SerialExecutor:
-    """Belongs to the owner's thread. What is done raises nothing."""
+    """Runs background jobs one at a time, in order.
+
+    Use it on the owner's thread. A job must not raise.
+    """
 
     def __init__(
         self, run_apart: Callable[[Callable[[], None], str], BackgroundJob], wake: Wake, name: str
@@ -32,7 +35,7 @@ class SerialExecutor:
         self._again: asyncio.TimerHandle | None = None
 
     def add(self, work: Callable[[], None]) -> None:
-        """Have something done, when all before it is."""
+        """Queue a job."""
         self._waiting.append(work)
         self._begin()
 
@@ -42,7 +45,7 @@ class SerialExecutor:
         try:
             self._working = self._run_apart(partial(self._do, self._waiting[0]), self._name)
         except RuntimeError:
-            # No thread is to be had. The owner has heartbeats to send, and a store may be large.
+            # No thread is available. Retry later: an inline job could delay the heartbeats.
             if self._again is None:
                 self._again = asyncio.get_running_loop().call_later(AGAIN_S, self._try_again)
         else:
@@ -61,7 +64,7 @@ class SerialExecutor:
         self._begin()
 
     def close(self) -> None:
-        """Do no more, and wait for what is under way; bounded."""
+        """Drop the queued jobs, and wait a bounded time for the running one."""
         self._waiting.clear()
         if self._again is not None:
             self._again.cancel()

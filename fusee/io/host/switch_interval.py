@@ -15,7 +15,11 @@ SHORT_S = 0.0005
 
 
 class SwitchInterval:
-    """Held by each who needs threads to take turns every 0.5 ms."""
+    """Keeps the process's thread switch interval at 0.5 ms or less while it has holders.
+
+    A node's thread needs the GIL for about 50 us per message, several times per commit. With the
+    default interval and a CPU-bound application, each commit would take 15 ms or more.
+    """
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -23,7 +27,7 @@ class SwitchInterval:
         self._before_s = 0.0
 
     def hold(self) -> None:
-        """Want short turns, until `release`."""
+        """Shorten the interval until the matching `release`."""
         with self._lock:
             if self._holders == 0:
                 self._before_s = sys.getswitchinterval()
@@ -31,7 +35,7 @@ class SwitchInterval:
             self._holders += 1
 
     def release(self) -> None:
-        """Want them no more. What the application has set meanwhile stays."""
+        """Restore the interval after the last holder, unless the application has changed it."""
         with self._lock:
             assert self._holders > 0, "released more often than held"
             self._holders -= 1
@@ -41,4 +45,4 @@ class SwitchInterval:
 
 
 SHORT_SWITCHES = SwitchInterval()
-"""There is one interpreter lock, so there is one of these."""
+"""The only instance, because the interval is a setting of the whole interpreter."""

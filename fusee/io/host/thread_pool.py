@@ -1,15 +1,15 @@
-"""Threads for synchronous steps, which may hang for ever without hanging the process.
+"""A thread pool for sync steps, in which a hung step cannot keep the process from exiting.
 
-`concurrent.futures` joins its threads when the interpreter exits, so that one step stuck in
-a socket would keep a finished program alive. These are daemons, and `close` does not wait
-for stuck ones: what such a step returns was never recorded, and it will run again.
+`concurrent.futures` joins its threads at interpreter exit, so one stuck step would keep a finished
+program alive. These threads are daemons, and `close` does not wait for running steps. The result of
+such a step was never recorded, so the step will run again.
 
-A job is in one of three hands, and changes them on the owner's thread only:
+The states of a job:
 
     waiting ──(a thread takes it)── running ──(returns or raises)── done
        └── cancel() ── never runs
 
-Everything but the function itself is called on the owner's thread.
+Only the job's function runs in a pool thread. Everything else runs on the owner's thread.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from contextvars import Context
 
 OnResult = Callable[[Any, BaseException | None], None]
-"""Told what a function returned, or with a second argument what it raised."""
+"""Receives a function's result, or its exception as the second argument."""
 
 
 class Job:
@@ -61,27 +61,27 @@ class Job:
         self._claim = Lock()
 
     def claim(self) -> bool:
-        """Return True for the first caller only: the thread that runs it, or who cancels it."""
+        """Return True for the first caller only: either a pool thread or `cancel`."""
         return self._claim.acquire(blocking=False)
 
     def cancel(self) -> bool:
-        """Take back a job that no thread has begun; False when it runs or is over.
+        """Cancel a job that has not started. Return False if it is running or done.
 
-        Neither its function nor `on_done` is called then.
+        After a successful cancel, neither its function nor `on_done` is called.
         """
         self.is_cancelled = self.is_cancelled or self.claim()
         return self.is_cancelled
 
 
 class StepThreads:
-    """A bounded pool of daemon threads, first come first served, started when needed."""
+    """A bounded pool of daemon threads that start on demand and take jobs in order."""
 
     def __init__(self, max_threads: int, wake: Wake) -> None:
         assert max_threads >= 1, max_threads
         self._max_threads = max_threads
         self._wakeup = Wakeup(wake, self._receive)
         self._jobs: SimpleQueue[Job | None] = SimpleQueue()
-        # What threads have to tell, in the order it happened: (job, whether it is over).
+        # Events from the threads, in order: (job, True if it ended or False if it started).
         self._news: deque[tuple[Job, bool]] = deque()
         self._threads: list[Thread] = []
         self._unfinished = 0
@@ -89,7 +89,7 @@ class StepThreads:
 
     @property
     def unfinished(self) -> int:
-        """How many jobs wait or run."""
+        """The number of jobs that are queued or running."""
         return self._unfinished
 
     @property
@@ -106,10 +106,10 @@ class StepThreads:
     ) -> Job:
         """Run a function in a thread, inside a context; report on the owner's thread.
 
-        `on_start` is told when a thread has taken it: a step's timeout counts from there.
+        `on_start` is called once a thread has taken the job, because a step's timeout starts then.
         """
         assert not self._is_closed, "submit after close"
-        assert self.has_room, "the caller bounds it"
+        assert self.has_room, "the caller must check has_room"
         job = Job(function, context, on_done, on_start)
         if self._unfinished >= len(self._threads) < self._max_threads:
             self._add_thread()
@@ -124,11 +124,11 @@ class StepThreads:
         except RuntimeError:
             if not self._threads:
                 raise
-            return  # The system gives no more of them: one of those that are there takes the job.
+            return  # The system refuses more threads, so an existing one will take the job.
         self._threads.append(thread)
 
     def close(self) -> None:
-        """End idle threads, drop waiting jobs and leave running ones to themselves. Idempotent.
+        """Stop idle threads, drop queued jobs and abandon running ones. Idempotent.
 
         No `on_done` is called afterwards.
         """
@@ -148,7 +148,7 @@ class StepThreads:
             while self._news:
                 self._report(*self._news.popleft())
         finally:
-            # A callback that raises must not keep the rest from being heard.
+            # If a callback raises, the remaining events must still be delivered.
             if self._news:
                 self._wakeup.ring()
 
@@ -156,7 +156,7 @@ class StepThreads:
         value, error = job.value, job.error
         if is_over:
             self._unfinished -= 1
-            # An error's traceback leads back to the job: without this they keep each other.
+            # Break the reference cycle between the job and its error's traceback.
             job.value = job.error = None
         if self._is_closed or job.is_cancelled:
             return
@@ -171,7 +171,7 @@ class StepThreads:
         while (job := self._jobs.get()) is not None:
             if not self._is_closed:
                 self._run(job)
-            # An idle thread keeps nothing of a step alive.
+            # An idle thread must not keep the step's objects alive.
             del job
 
     def _run(self, job: Job) -> None:
@@ -181,7 +181,7 @@ class StepThreads:
             try:
                 job.value = job.context.run(job.function)
             except BaseException as error:
-                # Also SystemExit: what it means is for the owner to say, not for this thread.
+                # This includes SystemExit: the owner decides what it means.
                 job.error = error
         self._tell(job, True)
 

@@ -1,12 +1,12 @@
-"""Waking the owner's loop from another thread, at most once for any number of reasons.
+"""Wake an event loop from another thread, with one wakeup for any number of events.
 
-The order is the whole idea, and both halves need it:
+Both sides must keep this order:
 
     publisher   publish, then set the flag; call into the loop only if it was clear
     receiver    clear the flag, then read
 
-A publisher that finds the flag set may rely on a receiver that has yet to read. Clearing
-after reading instead would lose what was published in between.
+A publisher that finds the flag set knows that the receiver has yet to read. If the receiver cleared
+the flag after reading, it would miss anything published in between.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ Wake = Callable[[Callable[[], None]], Any]
 
 
 class Wakeup:
-    """A bell. `ring` from any thread after publishing; `receive` then runs on the owner's."""
+    """A coalescing wakeup. Any thread calls `ring`, and `receive` runs on the owner's thread."""
 
     __slots__ = ("_is_set", "_receive", "_wake")
 
@@ -32,7 +32,7 @@ class Wakeup:
         self._is_set = False
 
     def ring(self) -> None:
-        """Have `receive` called, unless a call that has not read yet is under way."""
+        """Schedule `receive`, unless it is scheduled already. Call this after publishing."""
         # Two publishers may both find it clear: then the receiver runs twice, which is harmless.
         if not self._is_set:
             self._is_set = True
@@ -44,9 +44,9 @@ class Wakeup:
 
 
 def wake_loop(loop: asyncio.AbstractEventLoop) -> Wake:
-    """Return the wake function of an event loop, to which a closed loop is not an error.
+    """Return a function that schedules a callback on `loop` from any thread.
 
-    What is published for a closed loop has no reader any more, and nobody to tell.
+    If the loop is closed, the callback is dropped, because there is no reader left.
     """
 
     def wake(function: Callable[[], None]) -> None:

@@ -1,7 +1,7 @@
-"""Operators' questions at a replica's listener, once they are let in (`fusee.wire.admin_messages`).
+"""Serve an operator's connection after its handshake (`fusee.wire.admin_messages`).
 
-A visitor has one question open at a time and may not be silent for long. Bytes that are no
-question end the visit by a named fault; whatever a visitor does, the group goes on.
+A connection has one request in progress at a time, and is closed when it stays idle. An invalid
+request closes it with a named fault. Nothing that the client sends can stop the replica.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee.peers")
 IDLE_S = 30.0
-"""How long a visitor may say nothing."""
+"""How long a connection may stay idle."""
 
 
 class RequestHandler(Protocol):
-    """Who answers operators."""
+    """Answers operators' requests."""
 
     async def answer(self, question: Question) -> Answer:
-        """Answer one question. What it raises is told as a failure, and logged."""
+        """Answer one request. An exception is logged, and returned to the client as a failure."""
         ...
 
 
 class AdminConnection(asyncio.Protocol):
-    """The connection of one operator's command. Takes over a socket that is connected."""
+    """The connection of one operator's command. It takes over a connected socket."""
 
     def __init__(
         self,
@@ -57,25 +57,25 @@ class AdminConnection(asyncio.Protocol):
         self._go_on()
 
     def data_received(self, data: bytes) -> None:
-        """Bytes have come."""
+        """Buffer the bytes, and answer the next request if it is complete."""
         self._decoder.feed(data)
         if self._answering is not None or self._is_full:
-            # A visitor cannot make us keep more than this. Who waits as it should is read on:
-            # else nobody would notice that it has hung up, and what it waits for would go on.
+            # Bound the buffer of a client that sends ahead. For a client that waits, reading
+            # continues, so that a disconnect is noticed and cancels its request.
             self._transport.pause_reading()
         self._go_on()
 
     def pause_writing(self) -> None:
-        """The visitor does not take its answers."""
+        """Stop answering, because the client is not reading its answers."""
         self._is_full = True
 
     def resume_writing(self) -> None:
-        """It does again."""
+        """Resume answering."""
         self._is_full = False
         self._go_on()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The socket is closed."""
+        """Cancel the request in progress, and notify the owner."""
         self._forget_deadline()
         if self._answering is not None:
             self._answering.cancel()
@@ -84,15 +84,15 @@ class AdminConnection(asyncio.Protocol):
         self._on_end(self, self._bad)
 
     def close(self) -> None:
-        """Hang up, after what was answered."""
+        """Close the connection after sending the buffered answers."""
         self._transport.close()
 
     def abort(self) -> None:
-        """Hang up at once."""
+        """Close the connection at once."""
         self._transport.abort()
 
     def _go_on(self) -> None:
-        """Answer the next question if it is there, and none is being answered."""
+        """Start answering the next request, if one has arrived and none is in progress."""
         if self._answering is not None or self._is_full or self._transport.is_closing():
             return
         try:
@@ -107,7 +107,8 @@ class AdminConnection(asyncio.Protocol):
             self._bad = bad
             self._say(
                 RequestRefusal(
-                    RequestRefusalReason.NOT_UNDERSTOOD, f"{bad}: is it another release?"[:TEXT_MAX]
+                    RequestRefusalReason.NOT_UNDERSTOOD,
+                    f"{bad}; the command and the replica may be of different releases"[:TEXT_MAX],
                 )
             )
             self.close()
@@ -119,8 +120,8 @@ class AdminConnection(asyncio.Protocol):
     async def _answer(self, question: Question) -> None:
         try:
             answer = await self._desk.answer(question)
-        except Exception as error:  # A question must not end the replica; the answer says it.
-            LOGGER.exception("an operator's question failed")
+        except Exception as error:  # A failed request must not stop the replica.
+            LOGGER.exception("an operator's request failed")
             answer = RequestRefusal(
                 RequestRefusalReason.FAILED, f"{type(error).__name__}: {error}"[:TEXT_MAX]
             )

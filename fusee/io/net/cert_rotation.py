@@ -1,11 +1,11 @@
-"""Connections outlive the certificates that secured them: they are made anew, one after another.
+"""Replace connections, one at a time, after the certificate files have changed.
 
-    files were renewed ──> a second connection to the same member ──agreed──> the old one is void
+Otherwise a peer that is no longer trusted could keep its connection for months. The new connection
+is opened before the old one is closed, so the replica sees no disconnect and does not suspect its
+primary.
 
-So whom the authority does not know any more is not heard for months because he has hung up never.
-A connection that is replaced is no connection that has ended: nobody suspects a primary.
-
-An operator cannot be called. His connection stays unless the new files may refuse him (L-8).
+A replica cannot reconnect to an operator. An operator's connection stays open unless the new files
+might refuse it (L-8).
 """
 
 from __future__ import annotations
@@ -24,27 +24,27 @@ if TYPE_CHECKING:
     from fusee.wire.hello import LocalIdentity, Purpose
 
 AGREED_S: Final = 2.0
-"""So long the old connection waits for the new one."""
+"""How long the old connection stays open while the new one completes its hello."""
 APART_S: Final = 1.0
-"""Between one connection and the next: never are two of a group renewed at once."""
+"""The pause between two replacements, so that a replica never replaces two at once."""
 LATER_S: Final = 5.0
-"""Of two who renew at once the one with the larger slot leaves it to the other."""
+"""How long the replica with the higher slot waits, in case its peer is reconnecting too."""
 
 
 class Reconnector(Protocol):
-    """The connections of this replica."""
+    """Opens connections for this replica."""
 
     me: LocalIdentity
 
     async def call_once(
         self, slot: int, purpose: Purpose, host: str, port: int
     ) -> PeerConnection | None:
-        """Connect with a member; None if that fails."""
+        """Connect to a member. Return None on failure."""
         ...
 
 
 class CertRotation:
-    """Looks after the connections that were secured by `tls`."""
+    """Replaces the connections that were opened with older certificate files."""
 
     def __init__(self, tls: Tls, peers: Reconnector) -> None:
         self._tls = tls
@@ -54,7 +54,7 @@ class CertRotation:
     def look(
         self, connections: Iterable[PeerConnection], visits: Iterable[AdminConnection]
     ) -> None:
-        """Called with every tick: begin with the next one that was secured by older files."""
+        """Drop untrusted operators, and start replacing the next old connection. Call each tick."""
         for visit in visits:
             if not self._tls.still_trusts(visit.tls):
                 visit.abort()
@@ -65,7 +65,7 @@ class CertRotation:
             self._going = asyncio.get_running_loop().create_task(self._renew(old))
 
     async def close(self) -> None:
-        """Begin nothing any more."""
+        """Cancel the replacement in progress."""
         if self._going is not None:
             self._going.cancel()
             await asyncio.wait((self._going,))
@@ -85,5 +85,5 @@ class CertRotation:
             if new is not None:
                 first = asyncio.FIRST_COMPLETED
                 await asyncio.wait((old.gone, new.gone), timeout=AGREED_S, return_when=first)
-        old.abort()  # Whoever is let in connects again.
+        old.abort()  # A peer that is still trusted reconnects.
         await asyncio.sleep(APART_S)

@@ -1,8 +1,8 @@
-"""An authority and certificates for trying a cluster out. Keys lie beside them, unencrypted.
+"""Create a certificate authority and certificates for trying out a cluster.
 
     DIR/ca.pem  ca.key    and for each replica    DIR/NAME.pem  NAME.key
 
-Needs the extra `fusee[server]`.
+The keys are not encrypted. Needs the extra `fusee[server]`.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from cryptography.x509 import Certificate, KeyUsage
 
 SLACK = timedelta(minutes=5)
-"""Clocks of a cluster may differ by so much."""
+"""Certificates are backdated by this much, to allow for clock skew."""
 
 
 class BadAuthority(Exception):
-    """The files of an authority cannot be used; the text says what to do."""
+    """The files of an authority cannot be used. The message says what to do."""
 
 
 class Authority:
-    """Signs for one cluster. Kept in memory; `write` puts it on disk, `at` finds it there."""
+    """The certificate authority of one cluster. `write` saves it, and `at` loads it."""
 
     def __init__(self, cluster: str, *, days: float = 365.0, now: datetime | None = None) -> None:
         self._cluster = cluster
@@ -41,9 +41,9 @@ class Authority:
 
     @classmethod
     def at(cls, directory: Path, cluster: str, *, days: float = 365.0) -> Authority:
-        """Return the authority whose files lie in a directory; it is made if there is none.
+        """Load the authority from a directory, or create it there if it has none.
 
-        Raises `BadAuthority` for another cluster's, or where a file is missing or no PEM.
+        Raises `BadAuthority` if it belongs to another cluster, or if a file is missing or not PEM.
         """
         paths = directory / "ca.pem", directory / "ca.key"
         authority = cls(cluster, days=days)
@@ -53,7 +53,7 @@ class Authority:
         authority.certificate, authority._key = _read_pair(*paths)
         if authority.certificate.subject.rfc4514_string() != f"CN={_subject(cluster)}":
             raise BadAuthority(
-                f"{paths[0]} is of another cluster; name another directory for '{cluster}'"
+                f"{paths[0]} belongs to another cluster; choose another directory for '{cluster}'"
             )
         return authority
 
@@ -64,7 +64,7 @@ class Authority:
     def issue(
         self, directory: Path, replica: str, *, names: Sequence[str] | None = None
     ) -> TlsFiles:
-        """Write certificate and key of a replica; `names` instead of the one it goes by."""
+        """Write a replica's certificate and key. `names` overrides its standard DNS name."""
         key = _new_key()
         wanted = [certificate_name(self._cluster, replica)] if names is None else names
         certificate = self._signed(replica, key, wanted)
@@ -131,7 +131,7 @@ def _new_key() -> EllipticCurvePrivateKey:
         from cryptography.hazmat.primitives.asymmetric import ec
     except ImportError:
         raise ModuleNotFoundError(
-            "certificates are made with cryptography: pip install 'fusee[server]'"
+            "creating certificates needs the cryptography package: pip install 'fusee[server]'"
         ) from None
     return ec.generate_private_key(ec.SECP256R1())
 
@@ -170,7 +170,7 @@ def _write_pair(
 
 
 def _write_new(path: Path, data: bytes, mode: int) -> None:
-    """Write a file that was not there: a key that is in use is never replaced."""
+    """Create a file that must not exist yet, so that a key in use is never replaced."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     with os.fdopen(fd, "wb") as file:
         file.write(data)

@@ -1,10 +1,8 @@
-"""Where others come in: the listener of a replica, and who has not finished a TLS handshake yet.
+"""Accept a replica's incoming connections, and bound the TLS handshakes in progress.
 
-    accepted ──handshake──> its connection is made
-                 └──> failed, cut off, too slow, or the oldest of too many: hung up on
-
-asyncio's own listener has no bound on handshakes, and a quarter of a megabyte for each of them. So
-it serves only where there is no TLS.
+A connection is closed if its handshake fails or is too slow, or if it is the oldest of too many.
+asyncio's own server has no such bound and allocates 256 KiB per handshake, so it is used only
+without TLS.
 """
 
 from __future__ import annotations
@@ -24,15 +22,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 AGAIN_S = 0.05
-"""How soon the next one is let in where the system has no descriptor for it."""
+"""The delay before accepting again when the system is out of descriptors."""
 _TURNS_TO_COME_IN = 5
-"""Whom a loop has accepted it lets in some turns later, though nobody listens any more."""
-# A name may lead to addresses of a family that this machine does not have.
+"""The loop iterations that asyncio needs to finish setting up an accepted connection."""
+# A host name may resolve to an address family that this machine does not have.
 _NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 class Listener:
-    """The listening side of one replica."""
+    """The listening sockets of one replica."""
 
     def __init__(
         self,
@@ -41,9 +39,9 @@ class Listener:
         tls: ssl.SSLContext | None,
         handshake_s: float,
     ) -> None:
-        """`make` returns a protocol for each who comes.
+        """`make` returns the protocol for each new connection.
 
-        `on_refused` is told who did not get as far as that: the address, a word, and more of it.
+        `on_refused` receives the address, a short reason and the details of each failed handshake.
         """
         self._make = make
         self._on_refused = on_refused
@@ -52,10 +50,10 @@ class Listener:
         self._server: asyncio.Server | None = None
         self._listeners: list[socket.socket] = []
         self._accepting: list[asyncio.Task[None]] = []
-        self._coming: dict[asyncio.Task[None], str] = {}  # In the order in which they came.
+        self._coming: dict[asyncio.Task[None], str] = {}  # The oldest first.
 
     async def open(self, host: str, port: int) -> int:
-        """Begin to listen; return the port. Raises OSError where the address cannot be had."""
+        """Start listening and return the port. Raises OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
         if self._tls is None:
             self._server = await loop.create_server(self._make, host, port)
@@ -71,9 +69,9 @@ class Listener:
         return bound
 
     async def close(self) -> None:
-        """Listen no more, and hang up on who is not in yet. Idempotent."""
+        """Stop listening, and abort the handshakes in progress. Idempotent."""
         if self._server is not None:
-            # asyncio leaves open, and unheard, whom it has accepted in the turn before a close.
+            # asyncio leaks a connection that it accepts in the iteration before the server closes.
             for listener in self._server.sockets or ():
                 asyncio.get_running_loop().remove_reader(listener.fileno())
             try:
@@ -93,17 +91,17 @@ class Listener:
         loop = asyncio.get_running_loop()
         while True:
             try:
-                # Not `sock_accept`: cancelled just after it has accepted, it drops the socket.
+                # `sock_accept` would drop the socket if it were cancelled just after accepting.
                 came, address = listener.accept()
             except BlockingIOError:
                 await _readable(listener)
                 continue
-            except OSError:  # It has left already, or there are too many descriptors.
+            except OSError:  # The client has left already, or the process is out of descriptors.
                 await asyncio.sleep(AGAIN_S)
                 continue
             came.setblocking(False)
             if len(self._coming) >= HANDSHAKES_MAX:
-                # The oldest goes: a member is done at once, and must not be kept out by others.
+                # Drop the oldest. A member's handshake is quick, and others must not block it.
                 oldest = next(iter(self._coming))
                 self._on_refused(self._coming.pop(oldest), "too many in a TLS handshake", "")
                 oldest.cancel()
@@ -115,13 +113,13 @@ class Listener:
     def _has_ended(self, came: socket.socket, task: asyncio.Task[None]) -> None:
         self._coming.pop(task, None)
         if task.cancelled():
-            came.close()  # Perhaps before anybody else had it.
+            came.close()  # The task may have been cancelled before a transport took the socket.
 
     async def _let_in(self, came: socket.socket, who: str) -> None:
         try:
             async with asyncio.timeout(self._handshake_s):
                 is_knock = not await _first_byte(came)
-            if is_knock:  # Some balancers only look whether the port is open.
+            if is_knock:  # Some load balancers only check that the port is open.
                 came.close()
                 return
             await asyncio.get_running_loop().connect_accepted_socket(
@@ -132,13 +130,13 @@ class Listener:
             )
         except TimeoutError:
             came.close()
-            self._on_refused(who, "no TLS", "it says nothing")
-        except OSError as error:  # Of TLS, or it was too slow, or it has left.
+            self._on_refused(who, "no TLS", "the client sent nothing")
+        except OSError as error:  # A TLS error, a timeout or a disconnect.
             self._on_refused(who, reason_of(error), str(error) or "cut off")
 
 
 async def _first_byte(came: socket.socket) -> bytes:
-    """Return the first byte and leave it to be read; none where the caller leaves before it."""
+    """Peek at the first byte. Return b"" if the client disconnects before sending one."""
     await _readable(came)
     try:
         return came.recv(1, socket.MSG_PEEK)
@@ -156,7 +154,7 @@ async def _readable(sock: socket.socket) -> None:
 
 
 def _bind(places: Iterable[tuple[int, tuple[Any, ...]]]) -> list[socket.socket]:
-    """Listen at all addresses that a name has here. Raises OSError."""
+    """Listen on each of the addresses that this machine has. Raises OSError."""
     listeners: list[socket.socket] = []
     missing = OSError(errno.EADDRNOTAVAIL, "the name has no address")
     for family, address in dict.fromkeys(places):

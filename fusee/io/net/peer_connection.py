@@ -1,8 +1,8 @@
-"""One TCP connection to another replica: a socket around a `Session`.
+"""One TCP connection to another replica, which drives a `fusee.wire.session.Session`.
 
-Nothing here waits and nothing queues without bound. A peer that takes no bytes is sent no more
-than `PEER_QUEUE_BYTES_MAX` of them: what comes then is dropped and counted, and the protocol asks
-for it again. Who connects and does not agree on a hello in time is hung up on.
+Sending never blocks. If the peer does not read, at most `PEER_QUEUE_BYTES_MAX` bytes are buffered.
+Further messages are dropped and counted, and the protocol requests them again. A peer that does not
+complete the hello in time is disconnected.
 """
 
 from __future__ import annotations
@@ -22,52 +22,52 @@ if TYPE_CHECKING:
     from fusee.wire.session import ReceivedMessage, Session, SessionEnd
 
 HELLO_S = 2.0
-"""How long the other side may take to say who it is."""
+"""How long the peer may take to identify itself."""
 SILENT_S = 2
-"""A connection on which nothing was acknowledged for so long is dead, whatever its socket says."""
+"""The kernel closes a connection on which nothing was acknowledged for this long."""
 
 
 LARGE_READ_BYTES = 32 * 1024
-"""From this size on a read is taken for a piece of something large."""
+"""A read of at least this size is assumed to be part of a large message."""
 
 
 class ConnectionOwner(Protocol):
-    """Who is told what becomes of a connection. All of it on the connection's loop."""
+    """Receives the events of a connection, on the connection's event loop."""
 
     def made(self, connection: PeerConnection) -> None:
-        """The socket is connected, and nothing was said."""
+        """Called when the socket is connected, before the hello."""
         ...
 
     def agreed(self, connection: PeerConnection) -> None:
-        """Both sides know each other."""
+        """Called when both sides have accepted each other's hello."""
         ...
 
     def visited(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
-        """An operator is there, no replica: the socket is the owner's from here on."""
+        """Called when the client turns out to be an operator. The owner takes over the socket."""
         ...
 
     def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
-        """The peer has said something."""
+        """Called for each message from the peer."""
         ...
 
     def emptied(self, connection: PeerConnection) -> None:
-        """The peer takes bytes again, after `is_full`."""
+        """Called when the send buffer has drained after `is_full`."""
         ...
 
     def ended(self, connection: PeerConnection) -> None:
-        """The connection is gone; `connection.refusal` may say why. Told once."""
+        """Called once when the connection has closed. `connection.refusal` may say why."""
         ...
 
     def failed(self, error: BaseException) -> None:
-        """Handling a message has raised: nothing that follows may be trusted."""
+        """Called when a message handler has raised. The replica must stop."""
         ...
 
 
 class PeerConnection(asyncio.Protocol):
-    """Either side of one connection."""
+    """One connection between two replicas, either outgoing or incoming."""
 
     session: Session
-    """Made when the socket is connected: TLS tells only then who it is."""
+    """Created once the socket is connected, when the peer's certificate is known."""
 
     def __init__(
         self,
@@ -78,12 +78,12 @@ class PeerConnection(asyncio.Protocol):
     ) -> None:
         self.address = ""
         self.is_full = False
-        """Whether bytes that were sent wait here, because the peer takes none."""
+        """Whether the send buffer is full, because the peer is not reading."""
         self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.gives_way = False
-        """Whether others are heard between the pieces of something large.
+        """Whether to pause after each large read, so that other connections are served.
 
-        A loop may read one socket many times in a row, and each time wait for the interpreter.
+        Otherwise a loop may read one socket many times in a row, and wait for the GIL each time.
         """
         self.tls: ssl.SSLObject | None = None
         self._owner = owner
@@ -98,7 +98,7 @@ class PeerConnection(asyncio.Protocol):
 
     @property
     def refusal(self) -> tuple[str, str] | None:
-        """Why it was hung up on, by either side: a word for counters, and more of it."""
+        """Why either side refused the connection: a short reason for counters, and details."""
         ended = self.session.ended
         if ended is not None:
             return str(ended.reason), ended.text
@@ -107,8 +107,8 @@ class PeerConnection(asyncio.Protocol):
     # ------------------------------------------------------------ asyncio
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The socket is connected, and TLS agreed where there is any."""
-        # A cast: the transports of uvloop are no subclasses of asyncio's.
+        """Start the session. The TLS handshake, if any, is complete."""
+        # uvloop's transports are not subclasses of asyncio's.
         self._transport = cast("asyncio.Transport", transport)
         self.address = _text_of(transport.get_extra_info("peername"))
         sock = transport.get_extra_info("socket")
@@ -123,7 +123,7 @@ class PeerConnection(asyncio.Protocol):
         self._owner.made(self)
 
     def data_received(self, data: bytes) -> None:
-        """Bytes have come."""
+        """Decode the bytes, and pass each complete message to the owner."""
         session = self.session
         was_agreed = session.peer is not None
         messages = session.receive(data)
@@ -133,7 +133,7 @@ class PeerConnection(asyncio.Protocol):
             for message in messages:
                 self._owner.heard(self, message)
         except BaseException as error:
-            # The loop would only log it. The replica that raised must not go on.
+            # The loop would only log the error, but a replica that raised must stop.
             self._owner.failed(error)
             if not isinstance(error, Exception):
                 raise
@@ -153,26 +153,26 @@ class PeerConnection(asyncio.Protocol):
             self._owner.agreed(self)
 
     def eof_received(self) -> bool | None:
-        """The other side says no more: so does this one."""
+        """End the session, and let the loop close the connection."""
         self.session.finish()
         return None
 
     def given_up(self) -> None:
-        """Whoever called has stopped waiting: uvloop then closes the socket and tells nobody."""
+        """Clean up after an abandoned connect, for which uvloop does not call `connection_lost`."""
         if self._transport is not None:
             self.connection_lost(None)
 
     def pause_writing(self) -> None:
-        """The peer takes no bytes."""
+        """Record that the send buffer is full."""
         self.is_full = True
 
     def resume_writing(self) -> None:
-        """It does again."""
+        """Tell the owner that the send buffer has drained."""
         self.is_full = False
         self._owner.emptied(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The socket is closed, in order or not."""
+        """Tell the owner, once, that the socket is closed."""
         if self.gone.done():
             return
         self._forget_deadline()
@@ -181,10 +181,10 @@ class PeerConnection(asyncio.Protocol):
         self.gone.set_result(None)
         self._owner.ended(self)
 
-    # ------------------------------------------------------------ the owner
+    # ------------------------------------------------------------ called by the owner
 
     def send(self, frame: bytes) -> bool:
-        """Send a frame if there is room for it; return whether there was."""
+        """Send a frame if the buffer has room for it. Return whether it was sent."""
         transport = self._transport
         if transport is None or transport.is_closing():
             return False
@@ -195,29 +195,29 @@ class PeerConnection(asyncio.Protocol):
         return True
 
     def write(self, frame: bytes) -> None:
-        """Send a frame, for owners that look at `is_full` before."""
-        # A loop warns of each write to a socket that it has given up.
+        """Send a frame without a bound. The caller must check `is_full` first."""
+        # The loop logs a warning for each write to a closing socket.
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame)
 
     def read(self, *, is_wanted: bool) -> None:
-        """Read on, or leave to the peer what it says. What was read already is still heard."""
+        """Resume or pause reading. Messages that were read already are still delivered."""
         self._is_wanted = is_wanted
         self._read(is_wanted=is_wanted)
 
     def refuse(self, ended: SessionEnd) -> None:
-        """Hang up at once, because of what the peer has said."""
+        """Abort the connection because the peer sent something invalid."""
         if self._transport is not None and self.session.ended is None:
             self.session.ended = ended
             self.abort()
 
     def close(self) -> None:
-        """Hang up, after what was said."""
+        """Close the connection after sending the buffered frames."""
         if self._transport is not None:
             self._transport.close()
 
     def abort(self) -> None:
-        """Hang up at once."""
+        """Close the connection at once."""
         if self._transport is not None:
             self._transport.abort()
 
@@ -259,7 +259,7 @@ class PeerConnection(asyncio.Protocol):
 
 
 def _tune(sock: Any) -> None:
-    """No delay for small messages; a peer whose machine is gone is noticed, also when idle."""
+    """Send small messages without delay, and detect a dead peer even on an idle connection."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (
@@ -273,7 +273,7 @@ def _tune(sock: Any) -> None:
 
 
 def _names_of(tls: ssl.SSLObject | None) -> frozenset[str] | None:
-    """Return the DNS names in the other's certificate; None where there is no TLS."""
+    """Return the DNS names in the peer's certificate, or None without TLS."""
     return None if tls is None else names_of(tls.getpeercert() or {})
 
 

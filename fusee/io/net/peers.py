@@ -1,19 +1,19 @@
-"""The connections of one replica to the others of its group, over TCP.
+"""The TCP connections of one replica to the other replicas of its group.
 
-    peers = Peers(me, owner, tls)
+    peers = Peers(me, owner, random, tls)
     await peers.listen("10.0.0.1", 7001)
-    peers.call({1: ("10.0.0.2", 7001)})       kept up from here on, come what may
-    peers.send(1, message)                    now, or never: nothing waits for a connection
+    peers.call({1: ("10.0.0.2", 7001)})       # connects, and reconnects from now on
+    peers.send(1, message)                    # dropped if there is no connection
 
-Of two replicas the one with the smaller slot calls, so there is one connection a pair; a new
-one takes the place of the old. A connection that ends is a hint to the owner, no proof of
-anything (N-11). Who calls again waits 5 ms, then longer, up to 200 ms.
+Of two replicas, the one with the lower slot connects, so each pair has one protocol connection. A
+new connection replaces the old one. A disconnect is only a hint that the peer has failed (N-11).
+Reconnects back off from 5 ms to 200 ms.
 
-What applications say to each other has a connection of its own for each pair, kept up in the same
-way; `lines` has them. Operators' commands come to the same listener; `desk` answers them.
+Each pair has a second connection for forwarded client calls (`fusee.io.net.rpc`). Operators'
+commands use the same listener (`fusee.io.net.admin_connection`).
 
-Lives on one loop. Strangers are refused by name, counted, and logged once for each reason and
-host; whatever they send, the group goes on.
+Use it on one event loop. Unknown clients are refused with a reason, counted, and logged once per
+reason and host. Nothing that they send can stop the replica.
 """
 
 from __future__ import annotations
@@ -58,35 +58,35 @@ if TYPE_CHECKING:
 
 AGAIN_S_MIN, AGAIN_S_MAX = 0.005, 0.2
 STAYS_AWAY_S = 0.5
-"""How long a member with a smaller slot may be missing before it is called itself."""
+"""How long to wait for a member with a lower slot to connect, before connecting to it."""
 CALL_S = 2.0
-"""How long a call may take to be answered by the other's machine."""
+"""The timeout for opening a connection."""
 VISITS_END_S = 0.5
-"""How long closing waits for answers that are on their way to operators."""
+"""How long `close` waits for answers to reach operators."""
 
 
 class PeersOwner(Protocol):
-    """Who the group's messages are for."""
+    """Receives the protocol messages and connection events of a replica."""
 
     def on_message(self, slot: int, message: AnyMessage) -> None:
-        """A member has said something."""
+        """Handle a message from a member."""
         ...
 
     def on_connected(self, slot: int) -> None:
-        """A member can be spoken to."""
+        """Handle a new connection to a member."""
         ...
 
     def on_disconnected(self, slot: int) -> None:
-        """The connection to a member has ended: perhaps it is dead."""
+        """Handle a lost connection to a member, which may have died."""
         ...
 
     def on_failure(self, error: BaseException) -> None:
-        """One of these has raised. Nothing more is handed over."""
+        """Handle an exception from one of the other callbacks. No more messages follow."""
         ...
 
 
 class Peers:
-    """The mesh as one replica sees it."""
+    """All connections of one replica."""
 
     def __init__(
         self,
@@ -100,11 +100,11 @@ class Peers:
         hello_s: float = HELLO_S,
     ) -> None:
         self.me = me
-        """What the next hello says; connections that are agreed stay."""
+        """The identity sent in future hellos. Changing it does not close existing connections."""
         self.refused = RefusalCounter()
         """Connections that were refused or ended by a fault, by reason."""
         self.dropped: Counter[int] = Counter()
-        """Messages that found no connection or no room, by slot."""
+        """Messages dropped for lack of a connection or of buffer space, by slot."""
         self._traffic: PeerTraffic | None = None
         self._owner = owner
         self._random = random
@@ -112,9 +112,9 @@ class Peers:
         self._hello_s = hello_s
         self._desk = desk
         self._lines = lines
-        self._visits: dict[AdminConnection, None] = {}  # In the order in which they came.
+        self._visits: dict[AdminConnection, None] = {}  # The oldest first.
         self._up: dict[int, PeerConnection] = {}
-        self._all: dict[PeerConnection, None] = {}  # In the order in which they were made.
+        self._all: dict[PeerConnection, None] = {}  # The oldest first.
         self._calls: dict[tuple[int, Purpose, str, int], asyncio.Task[None]] = {}
         listening = tls.listening if tls is not None else None
         self._door = Listener(self._connection, self.refused.note, listening, hello_s)
@@ -126,15 +126,15 @@ class Peers:
 
     @property
     def connected(self) -> frozenset[int]:
-        """Slots of the members that can be spoken to."""
+        """The slots of the connected members."""
         return frozenset(self._up)
 
-    # ------------------------------------------------------------ coming and going
+    # ------------------------------------------------------------ opening and closing
 
     async def listen(self, host: str, port: int) -> int:
-        """Begin to listen; return the port, which is another one where 0 was asked for.
+        """Start listening and return the port, which the system chooses if `port` is 0.
 
-        Raises OSError where the address cannot be had.
+        Raises OSError if the address cannot be bound.
         """
         try:
             return await self._door.open(host, port)
@@ -146,10 +146,10 @@ class Peers:
             ) from error
 
     def call(self, addresses: Mapping[int, tuple[str, int]]) -> None:
-        """Keep up connections to these members, and to no others.
+        """Maintain connections to exactly these members.
 
-        Members with a smaller slot are left out: they call. But who has missed a change of members
-        may not know where this one is; then it is called when it has not come for a while.
+        A member with a lower slot normally connects to this one. After a membership change it may
+        not know this address, so this replica connects to it if it stays away.
         """
         is_member = any(row.incarnation == self.me.incarnation for row in self.me.members)
         wanted = {
@@ -166,14 +166,14 @@ class Peers:
             self._calls[call] = task
 
     def _may_have(self, slot: int, purpose: Purpose) -> bool:
-        """Whether there may be such a connection: applications of members call each other."""
+        """Return whether such a connection is allowed. Only members exchange forwarded calls."""
         return purpose is Purpose.PROTOCOL or (self._lines is not None and slot < GUESTS_FROM)
 
     def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
-        """Go by another table of members, on the same connections as far as they are in it.
+        """Switch to a new member table, and keep the connections to replicas that are still in it.
 
-        Who is in it no more is hung up on, and not let in again (L-2). Neither is a replica that
-        cannot read the table's format level (K-4).
+        A removed replica is disconnected and refused from now on (L-2). So is a replica that cannot
+        read the table's format level (K-4).
         """
         self.me = replace(
             self.me,
@@ -215,12 +215,12 @@ class Peers:
         self.call({row.slot: split_address(row.address) for row in rows})
 
     def look(self) -> None:
-        """Called with every tick: see to connections that older certificates have secured."""
+        """Replace connections that use outdated certificates. Call on every tick."""
         if self._renewal is not None:
             self._renewal.look(self._all, self._visits)
 
     async def close(self) -> None:
-        """Hang up on everybody and listen no more. Idempotent."""
+        """Close all connections and stop listening. Idempotent."""
         await self._door.close()
         if self._renewal is not None:
             await self._renewal.close()
@@ -236,7 +236,7 @@ class Peers:
         await asyncio.gather(*calls, return_exceptions=True)
         await asyncio.gather(*(connection.gone for connection in everybody))
         if visits:
-            # Who does not take its answer is not waited for.
+            # Do not wait long for an operator that is not reading its answer.
             await asyncio.wait([visit.gone for visit in visits], timeout=VISITS_END_S)
 
     # ------------------------------------------------------------ messages
@@ -247,7 +247,7 @@ class Peers:
         self._traffic = traffic
 
     def send(self, slot: int, message: AnyMessage) -> None:
-        """Send a message to a member, if it can be spoken to now."""
+        """Send a message to a member, or drop it if there is no connection or no buffer space."""
         connection = self._up.get(slot)
         if connection is not None:
             if message is not self._last_message:
@@ -260,7 +260,7 @@ class Peers:
                 return
         self.dropped[slot] += 1
 
-    # ------------------------------------------------------------ calling
+    # ------------------------------------------------------------ outgoing connections
 
     async def _keep_calling(self, slot: int, purpose: Purpose, host: str, port: int) -> None:
         again_s = AGAIN_S_MIN
@@ -271,14 +271,14 @@ class Peers:
                 await asyncio.shield(connection.gone)
                 if connection.session.peer is not None:
                     again_s = AGAIN_S_MIN
-            # Half of it by chance: replicas that were cut off together do not come together.
+            # Add jitter, so that replicas that were cut off together do not reconnect together.
             await asyncio.sleep(again_s * (0.5 + self._random.random() / 2))
             again_s = min(2 * again_s, AGAIN_S_MAX)
 
     async def _until_it_is_missing(self, slot: int, purpose: Purpose) -> None:
-        """Wait until there is no connection with a replica; for a while, if it is the one to call.
+        """Wait until there is no connection to a replica, and longer if it should connect.
 
-        A learner and its primary may both be: each new connection would end that of the other.
+        Otherwise a learner and its primary could keep replacing each other's connection.
         """
         while True:
             if slot < self.me.slot:
@@ -296,16 +296,16 @@ class Peers:
     async def call_once(
         self, slot: int, purpose: Purpose, host: str, port: int
     ) -> PeerConnection | None:
-        """Connect with a member; None if that fails."""
+        """Connect to a member. Return None on failure."""
         connection = self._connection(slot, purpose)
         try:
             async with asyncio.timeout(CALL_S):
                 await self._connect(connection, host, port)
             return connection
-        except Exception as error:  # Of TLS, the time limit, a name that can be none.
+        except Exception as error:  # A TLS error, a timeout or an invalid host name.
             connection.given_up()
             is_tls = isinstance(error, ssl.SSLError)
-            if is_tls or not isinstance(error, OSError):  # Time may not mend it.
+            if is_tls or not isinstance(error, OSError):  # Retrying may not fix these.
                 connection.address = join_address(host, port)
                 reason = reason_of(error) if is_tls else "no call"
                 self.refused.note(connection.address, reason, str(error))
@@ -346,17 +346,17 @@ class Peers:
     # ------------------------------------------------------------ ConnectionOwner
 
     def made(self, connection: PeerConnection) -> None:
-        """A socket is connected: who has not said a hello is a stranger."""
+        """Bound the number of connections that have not completed a hello."""
         strangers = [one for one in self._all if one.session.peer is None]
         if len(strangers) > STRANGERS_MAX:
-            # The oldest goes: a member says its hello at once, and must not be kept out by others.
+            # Drop the oldest. A member sends its hello at once, and others must not block it.
             oldest = strangers[0]
-            del self._all[oldest]  # Its end comes later, and more may connect before that.
+            del self._all[oldest]  # Remove it now: more clients may connect before it has closed.
             self.refused.note(oldest.address, "too many without a hello")
             oldest.abort()
 
     def agreed(self, connection: PeerConnection) -> None:
-        """A member is there. If it was there already the old connection is void."""
+        """Register a member's connection, replacing any older one."""
         peer = connection.session.peer
         assert peer is not None
         if peer.purpose is Purpose.CALLS:
@@ -373,7 +373,7 @@ class Peers:
         self._owner.on_connected(peer.slot)
 
     def visited(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
-        """An operator's command is there."""
+        """Hand an operator's socket to an `AdminConnection`, or refuse it."""
         self._all.pop(connection, None)
         if self._desk is None or len(self._visits) >= VISITS_MAX:
             self.refused.note(
@@ -392,7 +392,7 @@ class Peers:
         transport.set_protocol(visit)
 
     def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
-        """A member has said something; what a replaced connection still brings is late."""
+        """Deliver a member's message. Protocol messages of a replaced connection are dropped."""
         peer = connection.session.peer
         assert peer is not None
         if isinstance(message, bytes):
@@ -404,12 +404,12 @@ class Peers:
             self._owner.on_message(peer.slot, message)
 
     def emptied(self, connection: PeerConnection) -> None:
-        """A member takes bytes again: more of its calls can follow."""
+        """Resume sending forwarded calls to a member."""
         if (lines := self._lines_of(connection)) is not None:
             lines.emptied(connection)
 
     def ended(self, connection: PeerConnection) -> None:
-        """A connection is gone."""
+        """Forget a closed connection, and tell the owner if it was the member's current one."""
         self._all.pop(connection, None)
         refusal, peer = connection.refusal, connection.session.peer
         if refusal is not None:
@@ -426,13 +426,13 @@ class Peers:
                 self.failed(error)
 
     def _lines_of(self, connection: PeerConnection) -> RpcTransport | None:
-        """Return who has this connection, if it is one for calls."""
+        """Return the RPC transport if this connection carries forwarded calls, else None."""
         peer = connection.session.peer
         is_theirs = peer is not None and peer.purpose is Purpose.CALLS and peer.slot < GUESTS_FROM
         return self._lines if is_theirs else None
 
     def failed(self, error: BaseException) -> None:
-        """The owner has raised: hand nothing more to it."""
+        """Report the owner's exception once, and stop delivering messages to it."""
         if not self._has_failed:
             self._has_failed = True
             self._owner.on_failure(error)

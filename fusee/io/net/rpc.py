@@ -1,12 +1,13 @@
-"""Lines: the connections that carry what applications of a group say to each other.
+"""Carry forwarded client calls and their replies between the engines of a group.
 
     application's loop                               node's thread
-    send ──> frames ──> given ──────────────────────> the socket, while it takes bytes
-    on_heard <───────── heard <────────────────────── the socket, while there is room
+    send ──> frames ──> outbox ─────────────────────> the socket, while it is writable
+    on_heard <───────── inbox <────────────────────── the socket, while the inbox has room
 
-Implements `wire.calls.CallTransport`. Each connection is a `RpcChannel`: what passes between the
-two threads lies in it, published first and rung for second (`fusee.io.host.wakeup`). Each of its
-numbers is written by one thread only. Rules PL-1 to PL-4, docs/internals/replication.md.
+Implements `fusee.wire.calls.CallTransport`. Each connection has an `RpcChannel`, which holds what
+passes between the two threads. A thread first publishes and then wakes the other one
+(`fusee.io.host.wakeup`). Each counter is written by only one thread, so there is no lock. See rules
+PL-1 to PL-4 in docs/internals/replication.md.
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ if TYPE_CHECKING:
     from fusee.io.net.peer_connection import PeerConnection
 
 _WEIGHT_BYTES = 64
-"""What the smallest message costs in memory beside its bytes."""
+"""The memory overhead of a message, added to its size for the queue bounds."""
 
 
 class RpcChannel:
-    """One connection to a member, as both threads see it."""
+    """The state of one connection to a member, shared by both threads."""
 
     __slots__ = (
         "connection",
@@ -55,14 +56,14 @@ class RpcChannel:
     def __init__(self, slot: int, connection: PeerConnection) -> None:
         self.slot = slot
         self.connection = connection
-        # The application's.
+        # Written by the application's thread.
         self.given: deque[bytes] = deque()
         self.given_bytes = 0
         self.taken_bytes = 0
         self.fault: SessionEnd | None = None
         self.is_told = False
-        """The application knows that it has ended."""
-        # The node's.
+        """Whether the application has been told of the disconnect."""
+        # Written by the node's thread.
         self.heard: deque[bytes] = deque()
         self.heard_bytes = 0
         self.written_bytes = 0
@@ -71,18 +72,18 @@ class RpcChannel:
 
 
 class RpcTransport:
-    """One line to each member at most, and one that waits for it to end (PL-2)."""
+    """Keeps at most one active channel per member, and one that waits to replace it (PL-2)."""
 
     def __init__(self, group_id: bytes, wake_application: Wake, wake_node: Wake) -> None:
         self._group_id = group_id
         self._up = Wakeup(wake_application, self._hear)
         self._down = Wakeup(wake_node, self._serve)
         self._new: deque[RpcChannel] = deque()
-        # The application's.
+        # Used by the application's thread.
         self._on_heard: Callable[[int, bytes], None] | None = None
         self._on_disconnected: Callable[[int], None]
         self._known: dict[int, RpcChannel] = {}
-        # The node's.
+        # Used by the node's thread.
         self._lines: dict[PeerConnection, RpcChannel] = {}
         self._now: dict[int, RpcChannel] = {}
         self._next: dict[int, RpcChannel] = {}
@@ -92,15 +93,15 @@ class RpcTransport:
     def listen(
         self, on_heard: Callable[[int, bytes], None], on_disconnected: Callable[[int], None]
     ) -> None:
-        """Say who hears a member, by its slot, and that the connection to it has ended."""
+        """Set the callbacks for a message from a member and for a disconnect. Both get its slot."""
         self._on_heard = on_heard
         self._on_disconnected = on_disconnected
         self._up.ring()
 
     def send(self, slot: int, data: bytes) -> bool:
-        """Send to a member; False where it cannot be spoken to now, and nothing was sent.
+        """Queue a message for a member. Return False if there is no connection or no room.
 
-        What was taken arrives in order, or `on_disconnected` is called.
+        Accepted messages arrive in order, or else `on_disconnected` is called.
         """
         line = self._known.get(slot)
         if line is None or line.has_ended or line.fault is not None:
@@ -115,9 +116,9 @@ class RpcTransport:
         return True
 
     def hang_up(self, slot: int, reason: str) -> None:
-        """End the connection to a member that says what makes no sense.
+        """Close the connection to a member that sent an invalid message.
 
-        Nothing more is heard on it; `on_disconnected` follows.
+        No more of its messages are delivered, and `on_disconnected` follows.
         """
         line = self._known.get(slot)
         if line is not None:
@@ -139,7 +140,7 @@ class RpcTransport:
             self._take(line, self._on_heard)
 
     def _take(self, line: RpcChannel, on_heard: Callable[[int, bytes], None]) -> None:
-        has_ended = line.has_ended  # Read before the rest: what was heard until then is there.
+        has_ended = line.has_ended  # Read this first: all earlier messages are then in the queue.
         until_bytes = line.taken_bytes + CALLS_HEARD_ONCE_BYTES_MAX
         for _ in range(min(len(line.heard), CALLS_HEARD_ONCE_MAX)):
             body = line.heard.popleft()
@@ -169,7 +170,7 @@ class RpcTransport:
     # ------------------------------------------------------------ the node's thread
 
     def agreed(self, connection: PeerConnection, slot: int) -> None:
-        """A member is there. If it was there already the old connection is void."""
+        """Create the channel for a member's new connection, and abort any older connection."""
         line = self._lines[connection] = RpcChannel(slot, connection)
         connection.gives_way = True
         before = self._next.get(slot) or self._now.get(slot)
@@ -179,7 +180,7 @@ class RpcTransport:
         self._begin(line)
 
     def heard(self, connection: PeerConnection, body: bytes) -> None:
-        """A member has said something: the application hears it when it has the time."""
+        """Queue a member's message for the application."""
         line = self._lines[connection]
         line.heard_bytes += _weight(body)
         line.heard.append(body)
@@ -187,19 +188,19 @@ class RpcTransport:
         self._up.ring()
 
     def emptied(self, connection: PeerConnection) -> None:
-        """A member takes bytes again."""
+        """Resume writing to a member."""
         self._write(self._lines[connection])
 
     def ended(self, connection: PeerConnection) -> None:
-        """A connection is gone. The application is told behind all that was heard on it."""
+        """Mark a channel as closed. The application learns of it after the queued messages."""
         line = self._lines.pop(connection)
         if self._next.get(line.slot) is line:
-            del self._next[line.slot]  # Nobody has known of it.
+            del self._next[line.slot]  # The application never saw this channel.
         line.has_ended = True
         self._up.ring()
 
     def _serve(self) -> None:
-        """The application has said something, or has taken what was heard."""
+        """Write what the application has queued, and resume reading where it has made room."""
         for line in list(self._lines.values()):
             if line.fault is not None:
                 line.connection.refuse(line.fault)
@@ -212,7 +213,7 @@ class RpcTransport:
             self._begin(line)
 
     def _begin(self, line: RpcChannel) -> None:
-        """Tell the application of a line once it knows that the one before has ended."""
+        """Give a channel to the application, once it knows that the previous one has closed."""
         if line.slot not in self._now:
             self._now[line.slot] = line
             del self._next[line.slot]
@@ -228,7 +229,7 @@ class RpcTransport:
             line.written_bytes += _weight(frame)
 
     def _read(self, line: RpcChannel) -> None:
-        """Leave to the member what the application has no time for (PL-3)."""
+        """Pause reading from a member while the application is behind (PL-3)."""
         has_room = line.heard_bytes - line.taken_bytes <= CALLS_HEARD_BYTES_MAX
         is_wanted = has_room and self._now.get(line.slot) is line
         if is_wanted is line.is_paused:

@@ -1,14 +1,12 @@
-"""TLS between replicas: version 1.3, both certificates, one authority, and renewal without a stop.
+"""Mutual TLS 1.3 between replicas, with certificates that can be renewed without a restart.
 
-A pair of contexts is made whole and tried, by a handshake with itself in memory, before anybody
-uses it: a key that does not fit, a chain that does not lead to the authority, or a certificate
-that is out of date is refused while the old one still serves. Then connections that are there are
-made anew, too (`fusee.io.net.cert_rotation`).
+New contexts are tested with an in-memory handshake before use. A mismatched key, a broken chain or
+an expired certificate is therefore rejected while the old files stay in use. After a successful
+reload, `fusee.io.net.cert_rotation` replaces the existing connections.
 
-Files that were renewed are noticed by whoever connects next, and by the node's tick: a certificate
-lives for weeks, an application for longer, and nobody restarts it for that.
+Changed files are noticed at the next new connection, and by a periodic check on the node's tick.
 
-Whose certificate it is decides the hello (`fusee.wire.hello`), by subjectAltName.
+The hello (`fusee.wire.hello`) checks whose certificate it is, by its subjectAltName.
 """
 
 from __future__ import annotations
@@ -30,11 +28,11 @@ LOGGER = logger("fusee.peers")
 
 
 class TlsRefused(EngineError):
-    """Certificate, key and authority do not serve; the text says which, and what to do."""
+    """The certificate, key or authority is unusable. The message says which, and what to do."""
 
 
 class TlsFiles(msgspec.Struct, frozen=True):
-    """PEM files. `authority` is the cluster's own; the system's are never asked."""
+    """Paths of PEM files. Only `authority` is trusted, never the system's certificate store."""
 
     certificate: Path
     key: Path
@@ -42,12 +40,12 @@ class TlsFiles(msgspec.Struct, frozen=True):
 
 
 LOOK_S = 60
-"""How often a node looks at its certificate, though nobody connects."""
+"""How often a node checks its certificate files when there are no new connections."""
 WARN_S = 86_400
 SOON_S = 14 * 86_400
-"""A certificate that ends so soon is warned of once a day, unless it was made for less."""
+"""A certificate that expires within this time causes a daily warning."""
 _SOON_PART = 6
-"""So is one in the last part of its life of so many: who renews by himself has done it by then."""
+"""A short-lived certificate causes it only in its last sixth, after automatic renewal is due."""
 _OUT_OF_DATE = (9, 10)
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 _WRONG_PURPOSE = 26
@@ -55,32 +53,32 @@ _WRONG_PURPOSE = 26
 
 
 class Tls:
-    """The contexts that connections are secured with; renewed files are taken as they come."""
+    """The TLS contexts of a replica, reloaded when their files change."""
 
     def __init__(self, files: TlsFiles) -> None:
         """Read the files. Raises `TlsRefused`."""
         self.reloads = {"ok": 0, "rejected": 0}
-        """How reloads have ended."""
+        """The number of reloads, by outcome."""
         self.is_rejected = False
-        """The files that lie there now do not serve, and older ones are in use."""
+        """Whether the files on disk were rejected, so that older ones are still in use."""
         self.names: frozenset[str]
         self.expires_at_s: float
-        """Unix time at which the certificate ends."""
+        """The Unix time at which the certificate expires."""
         self._files = files
         self._seen = _seen(files)
         self._calling: ssl.SSLContext
         self._current: ssl.SSLContext
         self._soon_s: float
-        """Unix time from which on it ends soon."""
+        """The Unix time at which the expiry warnings start."""
         self._looked_at_s = self._warned_at_s = 0.0
         self._take(*_load(files))
         self.listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
-        """For the listener, which keeps it for ever: each handshake is given the newest one."""
+        """The listener's permanent context. It switches each handshake to the newest context."""
         self.listening.sni_callback = self._hand_over
 
     @property
     def calling(self) -> ssl.SSLContext:
-        """For a connection that this replica makes now."""
+        """The context for a new outgoing connection."""
         self.refresh()
         return self._calling
 
@@ -89,52 +87,57 @@ class Tls:
         return connection is None or connection.context in (self._calling, self._current)
 
     def still_trusts(self, connection: ssl.SSLObject | None) -> bool:
-        """Whether the files that are in use now are sure to let in whom older ones have.
+        """Return whether the current files are certain to accept a connection's peer.
 
-        Which of several authorities has signed for him is not known, so none may have gone.
+        It is not known which authority signed the peer's certificate, so all must still be trusted.
         """
         if connection is None or self.secures(connection):
             return True
         before, now = connection.context, self._current.get_ca_certs(binary_form=True)
         kept = [one for one in before.get_ca_certs(binary_form=True) if one in now]
-        # Against the count of all: what is trusted without being a CA is in neither list.
+        # Compare with the total count: a trusted certificate that is not a CA is in neither list.
         is_all_kept = len(kept) == before.cert_store_stats()["x509"]
         try:
             shown = connection.getpeercert()
         except ValueError:
-            return False  # It has broken, which its transport is still to tell.
+            return False  # The connection is broken, and its transport has yet to report that.
         return is_all_kept and _end_of(shown or {}) > self._looked_at_s
 
     def refresh(self) -> None:
-        """Take the files if they have changed; what does not serve is told once."""
+        """Reload the files if they have changed. Unusable files are logged once."""
         if _seen(self._files) == self._seen:
             return
         try:
             self.reload()
-        except (TlsRefused, OSError) as error:  # They may go while they are read.
-            LOGGER.warning("renewed certificates are not used, the old ones are: %s", error)
+        except (TlsRefused, OSError) as error:  # A file may vanish while it is read.
+            LOGGER.warning(
+                "the renewed certificates are not used, and the old ones stay in use: %s", error
+            )
         else:
             LOGGER.info("%s was renewed", self._files.certificate)
 
     def look(self, now_s: float) -> None:
-        """Called with every tick, at a Unix time: see to renewals, and warn where there is none."""
+        """Reload changed files, and warn if the certificate expires soon. Call on every tick.
+
+        `now_s` is the Unix time.
+        """
         if abs(now_s - self._looked_at_s) < LOOK_S:
             return
         self._looked_at_s = now_s
         self.refresh()
-        # However the clock was set meanwhile.
+        # abs() allows for a clock that was set back.
         if now_s >= self._soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
             self._warned_at_s = now_s
             LOGGER.warning(
-                "%s ends at %s: renew it, or no replica will connect with this one. Renewed files"
-                " are used without a restart",
+                "%s expires at %s: renew it, or no replica will connect to this one. Renewed"
+                " files are used without a restart",
                 self._files.certificate,
                 datetime.fromtimestamp(self.expires_at_s, UTC).isoformat(" ", "seconds"),
             )
 
     def reload(self) -> None:
-        """Read the files again and use them from now on. Raises `TlsRefused`; the old ones stay."""
-        self._seen = _seen(self._files)  # First: what is written meanwhile is another change.
+        """Reload the files. Raises `TlsRefused`, in which case the old ones stay in use."""
+        self._seen = _seen(self._files)  # First, so that a concurrent write is seen as a change.
         try:
             loaded = _load(self._files)
         except TlsRefused:
@@ -167,12 +170,12 @@ def names_of(certificate: dict[str, Any]) -> frozenset[str]:
 
 
 def is_out_of_date(error: Exception) -> bool:
-    """Whether a handshake has failed for the dates in the other's certificate."""
+    """Return whether a handshake failed because a certificate is expired or not yet valid."""
     return isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _OUT_OF_DATE
 
 
 def reason_of(error: Exception) -> str:
-    """Return the word by which a failed handshake is counted; there is no hello to answer yet."""
+    """Return the reason under which a failed handshake is counted."""
     return "expired" if is_out_of_date(error) else "no TLS"
 
 
@@ -181,7 +184,7 @@ def _end_of(certificate: dict[str, Any]) -> float:
 
 
 def _seen(files: TlsFiles) -> list[tuple[int, ...] | None]:
-    """Return what changes with the files, or with where links to them lead."""
+    """Return a fingerprint that changes when a file, or the target of its symlink, changes."""
     found: list[tuple[int, ...] | None] = []
     for path in (files.authority, files.certificate, files.key):
         try:
@@ -232,13 +235,13 @@ def _advice(files: TlsFiles, error: ssl.SSLCertVerificationError) -> str:
 def _context(side: int, files: TlsFiles) -> ssl.SSLContext:
     context = ssl.SSLContext(side)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname = False  # The hello looks at the names; addresses are nobody's name.
+    context.check_hostname = False  # The hello checks the names, which are not host names.
     context.verify_mode = ssl.CERT_REQUIRED
     # Trust the authority even if it is an intermediate, as Vault and cert-manager may hand out.
     # Otherwise OpenSSL demands its root, and with the root it trusts every other intermediate too.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if side == ssl.PROTOCOL_TLS_SERVER:
-        context.num_tickets = 0  # Who resumes by a ticket shows no certificate (L-7).
+        context.num_tickets = 0  # A session resumed from a ticket presents no certificate (L-7).
     for path in (files.authority, files.certificate, files.key):
         try:
             with path.open("rb"):
@@ -248,14 +251,14 @@ def _context(side: int, files: TlsFiles) -> ssl.SSLContext:
     try:
         context.load_verify_locations(files.authority)
     except ssl.SSLError as error:
-        raise TlsRefused(f"{files.authority} is no PEM certificate: {error.reason}") from None
+        raise TlsRefused(f"{files.authority} is not a PEM certificate: {error.reason}") from None
     try:
         context.load_cert_chain(files.certificate, files.key, password=_no_password)
     except ssl.SSLError as error:
-        what = "do not belong together" if error.reason == "KEY_VALUES_MISMATCH" else "are no PEM"
+        what = "do not belong together" if error.reason == "KEY_VALUES_MISMATCH" else "are not PEM"
         raise TlsRefused(f"{files.certificate} and {files.key} {what}: {error.reason}") from None
     except ValueError:
-        raise TlsRefused(f"{files.key} is encrypted; nobody is there to type a password") from None
+        raise TlsRefused(f"{files.key} is encrypted; provide a key without a password") from None
     return context
 
 
@@ -264,7 +267,7 @@ def _no_password() -> str:
 
 
 def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> dict[str, Any]:
-    """Let both contexts talk to each other in memory; return the certificate as others see it."""
+    """Run a handshake between both contexts in memory, and return the certificate it shows."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     server = listening.wrap_bio(to_server, to_client, server_side=True)
     client = calling.wrap_bio(to_client, to_server, server_side=False)

@@ -1,11 +1,11 @@
-"""Founding a group on the log of a lone engine, and the directories of its other members.
+"""Create a group from a standalone engine's log, and format its other members' directories.
 
     founded = found_group(device, members)              # the engine's directory becomes slot 0
     format_directory(other, new_member(founded, members, slot=1), now_us=0)
 
-The others begin with nothing, and a quorum of them would soon agree on that. So they are made
-in doubt about every batch that the group was founded with (L-3): they elect nobody without
-slot 0, until they hold its log.
+The other members start with empty logs, and a quorum of them could agree on an empty log. To
+prevent that, they are formatted as uncertain about every batch of the initial log (L-3). They
+cannot elect a primary without slot 0 until they hold its log.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ NO_CHECKPOINT = Checkpoint()
 
 
 class BootstrapPoint(msgspec.Struct, frozen=True):
-    """What the members of a group have in common when it begins."""
+    """The initial state that all members of a new group share."""
 
     group_id: bytes
     head: BatchId = BatchId()
-    """The last batch of the log that the group was founded with."""
+    """The last batch of the group's initial log."""
     shard_count: int = SHARD_COUNT
     format_level: int = NEWEST_LEVEL
 
@@ -45,21 +45,22 @@ def found_group(
     checkpoint: Checkpoint = NO_CHECKPOINT,
     format_level: int = NEWEST_LEVEL,
 ) -> BootstrapPoint:
-    """Make the directory of a lone engine that of slot 0, in one write of its superblock.
+    """Turn a standalone engine's directory into slot 0 of a group, in one superblock write.
 
-    `checkpoint` is its run store at the end of the log; none where the log reaches back to its
-    first batch. `members[0]` has the directory's incarnation. Raises `DirectoryRefused` or
-    `AcknowledgedDataLost`, and nothing is changed then. The engine must be closed, and can not
-    be opened alone again.
+    `checkpoint` describes its run store at the end of the log, and is empty if the log still begins
+    with its first batch. `members[0]` must have the directory's incarnation. The engine must be
+    closed, and cannot be opened standalone again.
+
+    Raises `DirectoryRefused` or `AcknowledgedDataLost`, in which case nothing is changed.
     """
     _check(members)
     loaded = load_superblock(device)
     if loaded is None:
-        raise DirectoryRefused("superblock: there is none; this is not a Fusee directory.")
+        raise DirectoryRefused("there is no superblock file, so this is not a Fusee directory.")
     stored, _ = loaded
     superblock = stored.superblock
     if members[0].incarnation != superblock.incarnation:
-        raise DirectoryRefused("slot 0 of the member table is another directory than this one.")
+        raise DirectoryRefused("slot 0 of the member table names another directory than this one.")
     if format_level < superblock.format_level:
         raise DirectoryRefused(
             f"its log is at format level {superblock.format_level}, and the group would be at level"
@@ -71,16 +72,16 @@ def found_group(
     end = scan.confirm(device.read)
     if superblock.boot_count == 0 or not end.is_certain or superblock.unknown is not None:
         raise DirectoryRefused(
-            "the end of the log is in doubt, or it was never opened. Open and close the engine"
-            " once, then found the group."
+            "the end of the log is in doubt, or the log was never opened. Open and close the"
+            " engine once, then create the group."
         )
     if checkpoint.op != (end.op if superblock.base.op else 0):
         raise DirectoryRefused(
-            f"the log begins behind batch {superblock.base.op}, and the run store beside it was not"
-            f" brought to its end, batch {end.op}. Open and close the engine once, then found the"
+            f"the log begins after batch {superblock.base.op}, and the run store has not reached"
+            f" the log's end, batch {end.op}. Open and close the engine once, then create the"
             " group."
         )
-    # The first view that slot 0 leads: it tells the others, and they need not find out.
+    # Start in the next view that slot 0 leads, so that the others need no election.
     view = (superblock.view // len(members) + 1) * len(members)
     founded = msgspec.structs.replace(
         superblock,
@@ -88,7 +89,7 @@ def found_group(
         epoch=FIRST_EPOCH,
         members=members,
         view=view,
-        # What a lone engine has there is a savepoint, which no other member could confirm (C-1).
+        # Replace the standalone savepoint, which no other member could confirm (C-1).
         checkpoint=checkpoint,
         format_level=format_level,
     )
@@ -98,7 +99,7 @@ def found_group(
 
 
 def new_member(founded: BootstrapPoint, members: tuple[Member, ...], slot: int) -> NewGroup:
-    """Return what a member's directory is formatted as."""
+    """Return the settings with which to format a member's directory."""
     _check(members)
     return NewGroup(
         group_id=founded.group_id,
@@ -115,9 +116,9 @@ def new_member(founded: BootstrapPoint, members: tuple[Member, ...], slot: int) 
 def new_learner(
     group: BootstrapPoint, epoch: int, members: tuple[Member, ...], own: Member
 ) -> NewGroup:
-    """Return what the directory is formatted as that is to take over a slot, or a new one.
+    """Return the settings with which to format the directory of a replacement or new member.
 
-    `members` are those of the present epoch. It is none of them until the group has decided so.
+    `members` is the current table. The directory is a learner until the group commits its entry.
     """
     assert all(own.incarnation != member.incarnation for member in members)
     return NewGroup(
@@ -137,4 +138,6 @@ def _check(members: tuple[Member, ...]) -> None:
     if len(members) not in GROUP_SIZES:
         raise ValueError(f"a group has one, three or five members, not {len(members)}")
     assert [member.slot for member in members] == list(range(len(members)))
-    assert len({member.incarnation for member in members}) == len(members), "drawn for each (L-1)"
+    assert len({member.incarnation for member in members}) == len(members), (
+        "incarnations must be unique (L-1)"
+    )

@@ -1,12 +1,10 @@
-"""The log of another directory, written anew as that of a lone engine with ids of its own.
+"""Write the batches of another directory as a standalone log with a new identity.
 
-    write_log(device, new, batches)
+Every batch gets the new group ID and therefore a new hash, so that neither group can mistake the
+other's batches for its own (B-2, L-4). Small batches are merged, which makes the log smaller and
+faster to read. A group of records is never split.
 
-Every batch gets the new group's id, and so another hash: no replica of the old group can ever
-take one of them for its own, nor the other way round (B-2, L-4). Small batches are put together
-on the way, so what comes out is smaller, and reads faster. A group of records stays whole.
-
-A crash leaves a part of the log that looks like a whole one: give the directory its name last.
+A crash leaves a partial log that looks complete, so give the directory its final name last.
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class Packed(msgspec.Struct):
-    """What several batches hold, by shard, as one that is still to be made."""
+    """The content of several batches, by shard, to be written as one batch."""
 
     by_shard: dict[int, list[memoryview]] = {}
     size_bytes: int = 0
@@ -39,7 +37,7 @@ class Packed(msgspec.Struct):
     group_count: int = 0
 
     def add(self, batch: Batch) -> None:
-        """Put the groups of the next batch behind those of each shard."""
+        """Append the sections of the next batch to their shards."""
         for shard, content in sections(batch):
             self.by_shard.setdefault(shard, []).append(content)
         self.size_bytes += len(batch.data)
@@ -48,14 +46,14 @@ class Packed(msgspec.Struct):
 
     @property
     def sections(self) -> list[tuple[int, bytes]]:
-        """The sections of the one batch."""
+        """The sections of the merged batch."""
         return [(shard, join_sections(self.by_shard[shard])) for shard in sorted(self.by_shard)]
 
 
 def pack(batches: Iterable[Batch]) -> Iterator[Packed]:
-    """Yield what engines have recorded, in batches as large as they may be.
+    """Merge the data batches into batches of the largest size allowed.
 
-    The protocol's own batches are left out: they speak of members that the new log has not.
+    The protocol's own batches are left out, because they refer to members of the old group.
     """
     packed = Packed()
     for batch in batches:
@@ -72,14 +70,14 @@ def pack(batches: Iterable[Batch]) -> Iterator[Packed]:
 def write_log(
     device: Device, new: NewGroup, batches: Iterable[Batch], sizes: SegmentSizes | None = None
 ) -> int:
-    """Format an empty directory and write batches to it, in order; return how many it took.
+    """Format an empty directory and write the batches to it. Return the number written.
 
-    Raises what `batches` raises, `StorageFull`, and OSError; then the directory is of no use.
+    Raises `StorageFull`, OSError or an error of `batches`, which all leave the directory unusable.
     """
     log = StandaloneLog.open(
         device, submitter=_Inline(device), on_batch=_none, now_us=0, format_new=new, sizes=sizes
     ).log
-    view = log.superblock.view + 1  # A lone engine leads a view of its own in each life.
+    view = log.superblock.view + 1  # A standalone engine starts a new view at each open.
     log.save_superblock(msgspec.structs.replace(log.superblock, view=view, log_view=view))
     for packed in pack(batches):
         batch = build_batch(
@@ -100,7 +98,7 @@ def write_log(
 
 
 class _Inline:
-    """Writes within the call. What fails is raised: nobody goes on with such a log."""
+    """A submitter that writes synchronously and lets errors propagate."""
 
     def __init__(self, device: Device) -> None:
         self._device = device

@@ -20,29 +20,29 @@ if TYPE_CHECKING:
 
     Done = Callable[[BaseException | None], None]
     Steps = Generator[tuple[str, int, memoryview] | None, None, None]
-    """Writes, each to be durable before the next; None waits for the next segment."""
+    """Yields writes, each of which must be durable before the next. None waits for a segment."""
 
 
 class _Step(Enum):
     END = auto()
-    """A duty has no more writes."""
+    """The duty has no more writes."""
 
 
 class QueuedLog(WriteAheadLog[ReplicaWriter]):
-    """Effects come in the order of submission, and nothing is durable after an error (S-8)."""
+    """Runs duties in order, one write at a time. After an error, none completes (S-8)."""
 
     def __init__(
         self, device: Device, submitter: Submitter, writer: ReplicaWriter, stored: SuperblockVersion
     ) -> None:
         super().__init__(device, submitter, writer, stored)
         self._waiting: deque[tuple[Steps, Done]] = deque()
-        """The duty under way, then those behind it."""
+        """The duty in progress, followed by the queued ones."""
         self._is_writing = False
         self._is_turning = False
 
     @property
     def busy(self) -> bool:
-        """Whether a duty is under way."""
+        """Whether a duty is in progress."""
         return self._is_writing or bool(self._waiting)
 
     def _add(self, steps: Steps, on_done: Done) -> None:
@@ -51,7 +51,7 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
         self._turn()
 
     def _turn(self) -> None:
-        """Go on until a write is under way, or the next segment is waited for."""
+        """Run queued duties until a write is in flight or the next segment is needed."""
         if self._is_turning or self._is_writing:
             return
         self._is_turning = True
@@ -72,7 +72,7 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
                     self._is_writing = True
                     self._submitter.submit(*write, self._written)
         finally:
-            # Also after an interrupt, which the submitter reports and raises.
+            # This also runs after an interrupt, which the submitter reports and then raises.
             self._is_turning = False
             if self.failed is not None:
                 self._give_up(self.failed)
@@ -84,11 +84,11 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
         self._turn()
 
     def _give_up(self, cause: BaseException) -> None:
-        """Tell everybody who waits; what they asked for is not durable, or nobody knows."""
+        """Fail all queued duties. Their writes may or may not be durable."""
         waiting, self._waiting = self._waiting, deque()
         for _, on_done in waiting:
             on_done(cause)
 
 
 def nobody_waits(_: BaseException | None) -> None:
-    """Take the end of something that nobody asked for; a failure has stopped the log."""
+    """Ignore the result of an internal write. If it failed, the log has already stopped."""

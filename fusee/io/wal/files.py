@@ -1,7 +1,7 @@
-"""The files of a log directory: making, loading and saving them on a device.
+"""Create, load and save the superblock and the segment files of a log directory.
 
-Each procedure here is an order of writes that a crash may cut anywhere; its docstring says
-what the next open then finds.
+A crash may interrupt each sequence of writes at any point. The docstrings say what the next open
+then finds.
 """
 
 from __future__ import annotations
@@ -50,17 +50,17 @@ if TYPE_CHECKING:
     from fusee.log.segment_writer import SegmentPlan
 
     Saving = Generator[tuple[int, bytes], None, "T"]
-    """Offset and content of one copy after another, each of them to be durable before the next."""
+    """Yields the offset and content of each copy. Each must be durable before the next."""
 
 T = TypeVar("T")
 _SEQ_BEFORE_FIRST = 1
-"""local_seq of the fill of the first segment; 0 stays unused, so that no tag is all zeros."""
+"""The local_seq of the first segment's fill. 0 is unused, so that no tag is all zeros."""
 _STORE = re.compile(r"runs(-[0-9]+)?\.db")
-"""A run store, whose floor is above this one; see `store.places`."""
+"""The file name of a run store. This layer cannot import it from `fusee.store.location`."""
 
 
 class NewGroup(msgspec.Struct, frozen=True):
-    """What a new directory is formatted as."""
+    """The settings with which a new directory is formatted."""
 
     group_id: bytes
     incarnation: bytes
@@ -71,15 +71,15 @@ class NewGroup(msgspec.Struct, frozen=True):
     members: tuple[Member, ...] = ()
     outside: tuple[Member, ...] = ()
     unknown: UncertainOps | None = None
-    """What a new member of a group that has a log cannot speak about."""
+    """The ops that existed before this member, about which it must not testify in a view change."""
     origin: Origin | None = None
     format_level: int = NEWEST_LEVEL
     begins_at: Checkpoint = Checkpoint()
-    """What the run store has that lies there already: the log begins behind it."""
+    """The position of a run store that is already in the directory. The log begins after it."""
 
 
 def is_storage_low(device: Device) -> bool:
-    """Whether starts should be refused for want of space."""
+    """Return whether free space is so low that new starts should be refused."""
     return device.free_bytes() < STORAGE_RESERVE_BYTES
 
 
@@ -87,9 +87,9 @@ def is_storage_low(device: Device) -> bool:
 
 
 def read_copies(device: Device) -> list[bytes | None]:
-    """Return the four copies of the superblock, None for one that cannot be read.
+    """Return the four copies of the superblock, with None for an unreadable one.
 
-    Raises OSError where the file cannot be opened now, which proves no damage.
+    Raises OSError if the file cannot be opened at the moment, which does not prove damage.
     """
     copies: list[bytes | None] = []
     for copy in range(sb.COPY_COUNT):
@@ -102,18 +102,18 @@ def read_copies(device: Device) -> list[bytes | None]:
 
 
 def read_superblock(device: Device) -> Superblock | None:
-    """Return the superblock and repair nothing: that is for who opens the log, and tells of it.
+    """Return the superblock, or None if there is no file.
 
-    None if there is no file.
+    Bad copies are left for the code that opens the log, which repairs and reports them.
     """
     return None if device.size(sb.FILE) < 0 else sb.choose(read_copies(device)).superblock
 
 
 def load_superblock(device: Device) -> tuple[SuperblockVersion, list[int]] | None:
-    """Return the superblock and which copies were damaged or lost; None if there is no file.
+    """Return the superblock and the copies that were damaged or lost, or None without a file.
 
-    Bad copies are rewritten before anything else happens, unreadable ones first, so that a
-    repair never destroys the quorum it repairs from.
+    Bad copies are rewritten before anything else happens, unreadable ones first, so that a repair
+    never destroys the quorum it repairs from.
     """
     if device.size(sb.FILE) < 0:
         return None
@@ -126,21 +126,21 @@ def load_superblock(device: Device) -> tuple[SuperblockVersion, list[int]] | Non
 
 
 def _left_behind(block: bytes | None, copy: int, stored: SuperblockVersion) -> bool:
-    """Whether a copy is of the update before or after: its process was killed in between."""
+    """Return whether a copy is one update off, as a crash during an update leaves it."""
     found = sb.decode_copy(block, copy)
     return isinstance(found, SuperblockVersion) and abs(found.sequence - stored.sequence) == 1
 
 
 def _copies(device: Device, stored: SuperblockVersion, copies: Iterable[int]) -> Saving[int]:
-    """Yield copies to be written one after another; return how many of all four read back well.
+    """Yield the writes of some copies, and return how many of all four read back correctly.
 
-    One that does not is written once more. A disk that only says it has written a copy would
-    leave the next update too few of them to survive its own crash.
+    A copy that reads back wrong is written once more. Otherwise a lost write could leave too few
+    good copies to survive a crash during the next update.
     """
     bad = list(copies)
     for _ in range(2):
         for copy in bad:
-            # Not through the device's buffer: a frame may be in flight from there.
+            # Do not use the device's buffer, which may hold a frame in flight.
             yield sb.copy_offset(copy), sb.encode_copy(stored, copy)
         bad = sb.not_as_written(read_copies(device), stored)
         if not bad:
@@ -151,10 +151,10 @@ def _copies(device: Device, stored: SuperblockVersion, copies: Iterable[int]) ->
 def saving(
     device: Device, superblock: Superblock, before: SuperblockVersion
 ) -> Saving[SuperblockVersion]:
-    """Yield what is to be written for the successor of `before`, and return it.
+    """Yield the writes that replace the superblock `before`, and return the new version.
 
-    One copy after another: at every moment two copies agree on the old or the new one. Raises
-    OSError unless enough copies read back well, and then nobody may act on either.
+    The copies are written in turn, so two of them always agree on the old or the new version.
+    Raises OSError if too few read back correctly. The caller must then rely on neither version.
     """
     stored = sb.store(superblock, before)
     verified = yield from _copies(device, stored, range(sb.COPY_COUNT))
@@ -176,7 +176,7 @@ def _write_here(device: Device, steps: Saving[T]) -> T:
 def save_superblock(
     device: Device, superblock: Superblock, before: SuperblockVersion
 ) -> SuperblockVersion:
-    """Write the successor of `before` here and now; see `saving`."""
+    """Replace the superblock `before` synchronously. See `saving`."""
     return _write_here(device, saving(device, superblock, before))
 
 
@@ -184,10 +184,10 @@ def save_superblock(
 
 
 def check_blank(device: Device, *, has_store: bool = False) -> None:
-    """Raise `DirectoryRefused` where the superblock of a log is lost.
+    """Raise `DirectoryRefused` if the directory has data but has lost its superblock.
 
-    A format makes the superblock first, so log files without one always mean that. So does a run
-    store, but for one that was put there for a log that begins behind it.
+    Formatting writes the superblock first, so log files without one prove that it was lost. So does
+    a run store, unless `has_store` says that the new log is to continue it.
     """
     files = device.files()
     leftover = [
@@ -195,23 +195,22 @@ def check_blank(device: Device, *, has_store: bool = False) -> None:
     ]
     if leftover:
         raise DirectoryRefused(
-            f"{leftover[0]}: there are log files but no superblock. A log is never used, or"
-            " formatted over, without it. Restore the directory from a backup, or choose an"
-            " empty one."
+            f"{leftover[0]}: there are log files but no superblock, so the log can be neither used"
+            " nor overwritten. Restore the directory from a backup, or choose an empty one."
         )
     stores = [] if has_store else [name for name in files if _STORE.fullmatch(name)]
     if stores:
         raise DirectoryRefused(
-            f"{stores[0]}: there is a run store, and no log: that is lost. A new one would know"
-            " nothing of its runs, and begin them again. Restore the whole directory from a backup,"
+            f"{stores[0]}: there is a run store, but its log is lost. A new log would not know"
+            " these runs and would start them again. Restore the whole directory from a backup,"
             " or choose an empty one."
         )
 
 
 def format_directory(device: Device, new: NewGroup, *, now_us: int) -> SuperblockVersion:
-    """Make a new superblock. The first segment follows in `ensure_first_segment`.
+    """Write a new superblock. `ensure_first_segment` creates the first segment later.
 
-    Time will never be before `now_us` here: a member must not take that from its own clock.
+    The log's time never goes below `now_us`, so a group member must not pass its own clock.
     """
     begin = new.begins_at
     check_blank(device, has_store=begin.op > 0)
@@ -241,7 +240,7 @@ def format_directory(device: Device, new: NewGroup, *, now_us: int) -> Superbloc
 
 
 def ensure_first_segment(device: Device, superblock: Superblock, sizes: SegmentSizes) -> None:
-    """Finish a format that a crash cut short: before the first boot there may be no segment."""
+    """Create the first segment if the directory was formatted but has never been opened."""
     base = superblock.base
     if superblock.boot_count or device.size(segment_name(base.segment)) >= 0:
         return
@@ -259,15 +258,15 @@ def ensure_first_segment(device: Device, superblock: Superblock, sizes: SegmentS
 
 
 def make_segment(device: Device, preparation: SegmentPlan) -> None:
-    """Carry out a preparation; may run on any thread.
+    """Create a segment, or recycle a spare, as the plan says. May run on any thread.
 
-    The name of a segment appears last, so a crash leaves at most a spare with the header of
-    either life. Raises `StorageFull`, and the log is as it was.
+    The segment gets its name last, so a crash leaves at most a spare with the old or the new
+    header. Raises `StorageFull`, in which case the log is unchanged.
     """
     header = preparation.header
     needed_bytes = preparation.needed_bytes
     if needed_bytes and device.free_bytes() < needed_bytes + MIB:
-        raise _storage_full(preparation, "the file system does not have them")
+        raise _storage_full(preparation, "the file system has too little free space")
     try:
         if not preparation.spare:
             device.create(header.file, fill(header))
@@ -276,7 +275,7 @@ def make_segment(device: Device, preparation: SegmentPlan) -> None:
             device.create(preparation.spare, fill(header))
         else:
             device.write(preparation.spare, 0, encode_header(header))
-    except NoSpace as error:  # Others were faster, or a quota ends before the disk does.
+    except NoSpace as error:  # Another process took the space, or a quota was reached.
         raise _storage_full(preparation, str(error)) from error
     device.rename(preparation.spare, header.file)
 
@@ -289,14 +288,14 @@ def _storage_full(preparation: SegmentPlan, why: str) -> StorageFull:
 
 
 def retire_segment(device: Device, number: int) -> None:
-    """Turn a segment that is no longer needed into a spare; the base is saved already."""
+    """Turn an obsolete segment into a spare. The log's new base must be saved already."""
     device.rename(segment_name(number), spare_name(number))
 
 
 def load_spares(device: Device, superblock: Superblock) -> dict[str, SegmentHeader | None]:
-    """Return the spares, None for a header that cannot be used, and finish cut-off trims.
+    """Finish any interrupted trim, and return each spare's header, or None if it is unusable.
 
-    Every header is looked at before a file is renamed: what is refused stays as it was.
+    All headers are checked before any file is renamed, so a refused directory stays unchanged.
     """
     names = list(device.files())
     retired = [
@@ -317,7 +316,7 @@ def load_spares(device: Device, superblock: Superblock) -> dict[str, SegmentHead
 
 
 def header_of(device: Device, name: str, superblock: Superblock) -> SegmentHeader | None:
-    """Return the header of a segment or spare of this log, None for one that cannot be used."""
+    """Return the header of a segment or spare of this log, or None if it is unusable."""
     blocks: list[bytes | None] = [
         read_blocks(device.read, name, copy * BLOCK_SIZE, BLOCK_SIZE)
         for copy in range(HEADER_COPIES)
@@ -333,10 +332,11 @@ def header_of(device: Device, name: str, superblock: Superblock) -> SegmentHeade
     if not is_ours or device.size(name) != header.size_bytes:
         return None
     if header.first_seq > superblock.seq_floor:
-        # Every boot starts above whatever an earlier one gave to a file.
+        # Each boot saves a seq_floor above every local_seq that an earlier boot gave to a file.
         raise sb.SuperblockRefused(
             sb.SuperblockFault.OUTDATED,
-            f"{name}: it was made ready in a later boot than the superblock knows. The superblock"
-            " is older than the log. Restore this directory from a backup, or replace the replica.",
+            f"{name}: this file was prepared in a later boot than the superblock records. The"
+            " superblock is older than the log. Restore this directory from a backup, or replace"
+            " the replica.",
         )
     return header

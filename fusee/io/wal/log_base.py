@@ -1,7 +1,7 @@
-"""What every open log has in common: a device, a superblock, segments made ahead, an end.
+"""The base class of open logs: the device, the superblock and segment preallocation.
 
-A failed write stops the log for ever (S-8): nobody knows what the disk holds, so nothing is
-retried and everything later raises `EngineStopped`.
+A failed write stops the log permanently, because the disk's content is then unknown (S-8). The
+write is not retried, and every later operation raises `EngineStopped`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ W = TypeVar("W", bound=SegmentWriter)
 
 
 class WriteAheadLog(Generic[W]):
-    """An open directory. Belongs to one thread, the owner's, but for `carry_out`."""
+    """An open log. Use it on the owner's thread; only `carry_out` may run on another."""
 
     def __init__(
         self, device: Device, submitter: Submitter, writer: W, stored: SuperblockVersion
@@ -35,9 +35,9 @@ class WriteAheadLog(Generic[W]):
         self._writer = writer
         self._stored = stored
         self._lacks_space = False
-        """The last attempt to make a segment found none, whatever the file system says."""
+        """Whether the last segment failed for lack of space, whatever the file system reports."""
         self.failed: BaseException | None = None
-        """What stopped the log for ever."""
+        """The error that stopped the log, or None."""
         self.on_segment_due: Callable[[], object] = lambda: None
         """Called when a write passes the offset from which `plan_ahead` has a plan."""
 
@@ -53,25 +53,25 @@ class WriteAheadLog(Generic[W]):
 
     @property
     def is_storage_low(self) -> bool:
-        """Whether starts should be refused for want of space. Asks the file system."""
+        """Whether new starts should be refused for lack of space. Queries the file system."""
         return self._lacks_space or is_storage_low(self._device)
 
     def check_there(self) -> None:
-        """Raise OSError where the files that are written to have been removed, or replaced.
+        """Raise OSError if the superblock or the current segment was removed or replaced.
 
-        The system lets a process write to such files, and then throws them away.
+        Writes to a removed file succeed, but the system discards the file when it is closed.
         """
         for file in (SUPERBLOCK, self._writer.file):
             if self._device.size(file) < 0:
                 raise OSError(
                     errno.ENOENT,
-                    "the file was removed, or replaced, while an engine wrote to it. What was"
-                    " acknowledged since then is lost: bring the directory back from a backup",
+                    "the file was removed, or replaced, while an engine wrote to it. Work that"
+                    " was acknowledged since then is lost: restore the directory from a backup",
                     file,
                 )
 
     def fail(self, cause: BaseException) -> None:
-        """Stop the log for ever; the first cause is kept."""
+        """Stop the log permanently. Only the first cause is kept."""
         if self.failed is None:
             self.failed = cause
 
@@ -80,12 +80,12 @@ class WriteAheadLog(Generic[W]):
             raise EngineStopped(f"the log has stopped: {self.failed}", self.failed)
 
     def plan_ahead(self, *, is_needed: bool = False) -> SegmentPlan | None:
-        """Say how the next segment is to be made, None if there is nothing to do now."""
+        """Return the plan for the next segment, or None if none is due."""
         self._check_running()
         return self._writer.plan_next(is_needed=is_needed)
 
     def carry_out(self, preparation: SegmentPlan) -> None:
-        """Make the segment. Touches the device only, so it may run on any thread."""
+        """Create the planned segment. This uses only the device, so it may run on any thread."""
         try:
             make_segment(self._device, preparation)
         except StorageFull:
@@ -94,5 +94,5 @@ class WriteAheadLog(Generic[W]):
         self._lacks_space = False
 
     def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
-        """Take the segment that `carry_out` made, or learn how that failed."""
+        """Accept the segment that `carry_out` created, or handle its error."""
         raise NotImplementedError

@@ -1,5 +1,4 @@
-"""Upkeep off the hot path: the next log segment is made ahead; free space, and that the files are
-still there, is watched."""
+"""Log maintenance off the hot path: preallocate segments, and check free space and the files."""
 
 from __future__ import annotations
 
@@ -21,14 +20,14 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 SPACE_LOOK_S = 1.0
-"""How often free space is asked for, and how soon a segment is tried again."""
+"""The interval between checks of free space, and between attempts to create a segment."""
 FULL_LOOK_S = 10.0
-"""How soon that is where it found no space: an attempt may write all of it in vain."""
+"""The retry interval after a full disk. It is longer, as an attempt may write a whole segment."""
 _SPACE_LOOK_NS = int(SPACE_LOOK_S * 1e9)
 
 
 class LogMaintenance:
-    """Looks after one log, on its owner's loop. Does nothing where there are no files."""
+    """Maintains one log, on the owner's loop. Does nothing for an in-memory log."""
 
     def __init__(
         self,
@@ -39,7 +38,7 @@ class LogMaintenance:
         stop: Callable[[BaseException], None],
         on_space: Callable[[bool], None],
     ) -> None:
-        """`on_space` is told, now and then, whether space is low."""
+        """`on_space` is called after each check, with whether space is low."""
         self._on_space = on_space
         self._log = log
         self._loop = loop
@@ -59,7 +58,7 @@ class LogMaintenance:
             self._look_at_space()
 
     def look(self) -> None:
-        """Check free space and begin making the next segment, if either is due."""
+        """Check free space and start creating the next segment, if either is due."""
         if self._log is None or self._log.failed is not None:
             return
         now_ns = self._monotonic_ns()
@@ -71,15 +70,15 @@ class LogMaintenance:
         if preparation is None:
             return
         self._working = True
-        # A thread for each: one is needed every 64 MiB, and the fill must not wait for steps.
+        # Use a new thread: it is needed only every 64 MiB, and must not queue behind steps.
         try:
             self._making = self._run_apart(lambda: self._make(preparation), "fusee-segment")
         except RuntimeError as error:
-            # There is time. Filled here it would keep a replica's heartbeats for long.
+            # Retry later. Filling the segment inline would delay a replica's heartbeats.
             self._made(preparation, NotBegun(errno.EAGAIN, str(error)))
 
     def _look_at_space(self) -> None:
-        """Refuse starts while space is low. Others fill disks too, and others free them."""
+        """Check that the files exist, and report whether space is low."""
         assert self._log is not None
         self._space_due_ns = self._monotonic_ns() + _SPACE_LOOK_NS
         try:
@@ -92,7 +91,7 @@ class LogMaintenance:
         self._on_space(is_low)
         if self._again is not None:
             self._again.cancel()
-        # An engine that refuses everything may turn no more; so it looks by itself.
+        # Set a timer: an engine that refuses all work may have no more turns to call this.
         self._again = self._loop.call_later(SPACE_LOOK_S, self._look_again) if is_low else None
 
     def _look_again(self) -> None:
@@ -112,7 +111,7 @@ class LogMaintenance:
         log = self._log
         self._working = False
         if log is None:
-            return  # Closed meanwhile; the next open finds the file.
+            return  # The log was closed meanwhile. The next open finds the file.
         if failure is not None:
             again_s = FULL_LOOK_S if isinstance(failure, StorageFull) else SPACE_LOOK_S
             self._plan_due_ns = self._monotonic_ns() + int(again_s * 1e9)
@@ -124,9 +123,9 @@ class LogMaintenance:
             self._look_at_space()
 
     def _tell_why(self, failure: BaseException) -> None:
-        """Say once why a segment cannot be made, if that may pass; and see whether it has."""
+        """After a temporary failure to create a segment, warn once and schedule a retry."""
         if isinstance(failure, NotBegun):
-            # A batch may wait for it, and an engine whose batches wait turns no more.
+            # Set a timer: an engine whose batch waits for the segment has no more turns.
             self._retry = self._loop.call_later(SPACE_LOOK_S, self._plan_again)
             if not self._warned:
                 LOGGER.warning("the next log segment cannot be made yet: %s", failure)
@@ -137,7 +136,7 @@ class LogMaintenance:
         self.look()
 
     def close(self) -> None:
-        """Wait for a segment being made, bounded: its file belongs to the directory."""
+        """Wait a bounded time for a segment that is being created in the directory."""
         for timer in (self._again, self._retry):
             if timer is not None:
                 timer.cancel()

@@ -1,11 +1,10 @@
-"""What is left of a group: the log of a member, read where nobody has it open.
+"""Read the log of a closed directory, for disaster recovery or cloning. Nothing is changed.
 
-    remains = read_remains(device)
-    remains.batches(others)         every batch up to the first that none of them can read
+    log = read_remains(device)
+    log.batches(others)             every batch up to the first that no copy can read
 
-A log that was let go of, or has damage that a checkpoint holds, is whole with its run store only.
-
-Nothing is changed. Which copy is the newest is a matter of views, not of length: see `rank`.
+A log that was trimmed, or is damaged before a checkpoint, is complete only together with its run
+store. Which replica's log is newest depends on views before length: see `ReadOnlyLog.rank`.
 """
 
 from __future__ import annotations
@@ -31,16 +30,16 @@ if TYPE_CHECKING:
 
 
 class WholeLog(NamedTuple):
-    """A log without gaps. Where it does not reach back to its first batch the run store does."""
+    """A log without gaps. The run store holds everything up to `begin`."""
 
     superblock: Superblock
     begin: BatchId
     batches: Iterator[Batch]
-    """All behind `begin`. Raises `DirectoryRefused` where they cannot be read after all."""
+    """The batches after `begin`. Iterating raises `DirectoryRefused` if one cannot be read."""
 
 
 class ReadOnlyLog:
-    """One member's log. Made by `read_remains`."""
+    """One member's log. Create it with `read_remains`."""
 
     def __init__(self, device: Device, scan: ReplicaScan, end: LogEnd) -> None:
         self.superblock: Superblock = scan.superblock
@@ -52,21 +51,21 @@ class ReadOnlyLog:
 
     @property
     def epoch(self) -> int:
-        """The epoch that the log is of. The table may be of a later one: it comes first (M-5)."""
+        """The log's epoch. The member table is saved first, so its epoch may be later (M-5)."""
         superblock, start = self.superblock, self.superblock.epoch_start
         head_op = self.log.head.op
-        # A learner is given a table without the batch that began it.
+        # A learner receives a table before it has the batch that started that epoch.
         has_start = start.op and (start.op < self.begin.op or self.hash_of(start.op) == start.hash)
         if has_start or (self._view_in_epoch and head_op >= start.op):
             return superblock.epoch
         readable = filter(None, map(self.batch, range(head_op, self.begin.op, -1)))
         last = next(readable, None)
-        # What an engine wrote alone is of the first epoch of its group.
+        # Batches of a standalone engine count as the first epoch of its group.
         return min(superblock.epoch, max(FIRST_EPOCH, last.epoch if last else 0))
 
     @property
     def log_view(self) -> int:
-        """The view of its epoch that the log is of; 0 for one that has only come to it (M-3)."""
+        """The log view within the log's epoch, or 0 if it has installed none there yet (M-3)."""
         is_behind = self.epoch < self.superblock.epoch
         return self.superblock.log_view if is_behind else self._view_in_epoch
 
@@ -77,12 +76,12 @@ class ReadOnlyLog:
 
     @property
     def rank(self) -> tuple[int, int, int]:
-        """What makes one copy newer than another: epoch, then log view, and length last."""
+        """The key by which one copy is newer than another: epoch, then log view, then length."""
         return self.epoch, self.log_view, self.log.head.op
 
     @property
     def begin(self) -> BatchId:
-        """What all can be read behind that is missed; the run store has everything up to there."""
+        """The batch after which this log is needed. The run store has everything up to it."""
         return max(self.log.base, self.log.covered, key=lambda batch: batch.op)
 
     def hash_of(self, op: int) -> bytes | None:
@@ -97,32 +96,33 @@ class ReadOnlyLog:
         return self._lookup.batch(op)
 
     def last_op(self, others: Sequence[ReadOnlyLog] = ()) -> int:
-        """Return up to which op every batch can be read, here or in another copy."""
+        """Return the op up to which every batch can be read, here or in another copy."""
         for op in sorted(self.log.damaged, reverse=True):
             if (batch := self._from_others(op, others)) is not None:
-                self.log.name(BatchId(op - 1, batch.prev))  # A gap closes from its end (H-9).
+                # A batch identifies its predecessor, so a gap closes from its end (H-9).
+                self.log.name(BatchId(op - 1, batch.prev))
         for op in sorted(self.log.damaged):
             if self._from_others(op, others) is None:
                 return op - 1
         return self.log.head.op
 
     def batches(self, others: Sequence[ReadOnlyLog] = ()) -> Iterator[Batch]:
-        """Yield every batch behind `begin` up to `last_op`, damaged ones from other copies.
+        """Yield the batches after `begin` up to `last_op`, taking damaged ones from other copies.
 
-        Raises `DirectoryRefused` where the disk does not return what it did before.
+        Raises `DirectoryRefused` if a batch that was readable can no longer be read.
         """
         for op in range(self.begin.op + 1, self.last_op(others) + 1):
             is_here = op not in self.log.damaged
             batch = self.batch(op) if is_here else self._from_others(op, others)
             if batch is None:
                 raise DirectoryRefused(
-                    f"op {op}: it was whole a moment ago, and cannot be read now. Check the disk,"
-                    " its connection and the memory of this machine, then try again."
+                    f"op {op}: the batch was readable a moment ago, and cannot be read now. Check"
+                    " the disk, its connection and the memory of this machine, then try again."
                 )
             yield batch
 
     def _from_others(self, op: int, others: Sequence[ReadOnlyLog]) -> Batch | None:
-        """Return a damaged batch as another copy has it, known by its hash (H-4)."""
+        """Return another copy's batch with the same hash as a damaged one, or None (H-4)."""
         for other in others:
             batch = other.batch(op)
             if batch is not None and batch.hash == self.log.damaged[op]:
@@ -131,10 +131,10 @@ class ReadOnlyLog:
 
 
 def read_whole(device: Device) -> WholeLog:
-    """Return the log of a directory. Changes nothing.
+    """Return the log of a standalone or member directory, without changing anything.
 
-    Raises as `read_remains`, also later, and `DirectoryRefused` where a member's log has damage:
-    only its group can mend that.
+    Raises the errors of `read_remains`, possibly during iteration. Raises `DirectoryRefused` if a
+    member's log is damaged, because only its group can repair it.
     """
     superblock = sb.choose(read_copies(device)).superblock
     if not superblock.is_of_group:
@@ -144,8 +144,8 @@ def read_whole(device: Device) -> WholeLog:
     remains = read_remains(device)
     if remains.log.damaged or not remains.end.is_certain:
         raise DirectoryRefused(
-            f"op {remains.last_op() + 1}: this log is damaged, and only the group that it is from"
-            " can mend it. Take a copy of another replica's directory"
+            f"op {remains.last_op() + 1}: this log is damaged, and only its group can repair it."
+            " Copy another replica's directory instead"
         )
     return WholeLog(superblock, remains.begin, remains.batches())
 
@@ -153,8 +153,8 @@ def read_whole(device: Device) -> WholeLog:
 def read_remains(device: Device) -> ReadOnlyLog:
     """Read a member's log to its end.
 
-    Raises `DirectoryRefused` where nothing can be said of it, `AcknowledgedDataLost` where a
-    group of one misses files, and OSError.
+    Raises `DirectoryRefused` if the log is unusable, `AcknowledgedDataLost` if a group of one is
+    missing files, and OSError.
     """
     superblock = sb.choose(read_copies(device)).superblock
     _check_used(superblock)
@@ -173,4 +173,6 @@ def _lone_batches(device: Device, superblock: Superblock) -> Iterator[Batch]:
 
 def _check_used(superblock: Superblock) -> None:
     if not superblock.boot_count:
-        raise DirectoryRefused("superblock: the directory was made and never used; it has no log")
+        raise DirectoryRefused(
+            "superblock: the directory was formatted but never used, so it has no log"
+        )

@@ -209,7 +209,7 @@ class _Writer:
         return self._offset - size_bytes
 
     def add(self, frame: NewFrame) -> None:
-        """Append a frame. All before it is durable by the time anybody reads it."""
+        """Append a frame. All earlier frames will be durable before any scan reads it."""
         offset = self._reserve(frame.size_bytes)
         self._prev_local = encode_frame_into(
             self._image[offset : offset + frame.size_bytes],

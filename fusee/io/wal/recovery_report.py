@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class RecoveryReport(msgspec.Struct, frozen=True):
-    """A log that is open, and what opening it found."""
+    """An open log, and what recovery found."""
 
     log: StandaloneLog
     superblock: Superblock
@@ -25,7 +25,7 @@ class RecoveryReport(msgspec.Struct, frozen=True):
 
     @property
     def reports(self) -> tuple[str, ...]:
-        """Lines that an operator must see; empty after an ordinary open."""
+        """Warnings for the operator. Empty after a normal open."""
         lines: list[str] = []
         if self.end.report:
             lines.append(self.end.report)

@@ -1,10 +1,10 @@
-"""The log of one member of a group: the duties of a replica, made durable on a device.
+"""The log of a replica in a group: carries out the replica's disk operations ("duties").
 
     submit(duty) ── queue ── one after another ── frames ── Submitter ── on_done
 
-Belongs to the node's thread. One write is in flight at a time; the frames of a bracket share
-writes. Effects come in the order of submission, and nothing is durable after an error (S-8).
-A single batch for an idle log, which is the normal case, does not pass through the queue.
+Use it on the node's thread. Duties take effect in the order of submission, with one write in flight
+at a time. The frames of a bracket share writes. After an error, nothing more becomes durable (S-8).
+A single batch for an idle log, which is the normal case, bypasses the queue.
 """
 
 from __future__ import annotations
@@ -51,8 +51,7 @@ if TYPE_CHECKING:
 
 
 class ReplicaLog(QueuedLog):
-    """Implements `node.group_storage.GroupStorage`. Made by
-    `fusee.io.wal.replica_open.open_replica_log`."""
+    """Implements `fusee.node.storage.GroupStorage`. Create it with `open_replica_log`."""
 
     def __init__(
         self,
@@ -67,11 +66,11 @@ class ReplicaLog(QueuedLog):
         self._content = content
         self._headers = {header.number: header for header in headers}
 
-    # ------------------------------------------------------------ what the node asks for
+    # ------------------------------------------------------------ GroupStorage
 
     @property
     def head(self) -> BatchId:
-        """Identity of the last batch that is durable, whole or not."""
+        """The identity of the last durable batch, even if that batch is damaged."""
         return self._content.log.head
 
     def submit(self, duty: Duty, on_done: Done) -> None:
@@ -85,11 +84,11 @@ class ReplicaLog(QueuedLog):
         return not self.busy and not self._writer.is_sealed
 
     def submit_seal(self, on_done: Done) -> None:
-        """Write a witness of everything that is durable."""
+        """Write a seal, which proves that all earlier frames were durable."""
         self._add(self._seal(), on_done)
 
     def read(self, asked: ReadLog) -> list[Batch]:
-        """Return what can be read of what a member asked for (H-3)."""
+        """Return the readable batches among those that a peer requested (H-3)."""
         lookup = self._lookup()
         if asked.after is None:
             found = ((wanted, lookup.batch_if_available(wanted.op)) for wanted in asked.wanted)
@@ -100,13 +99,13 @@ class ReplicaLog(QueuedLog):
         batches = fit_in_message(
             lookup.batch_if_available(op) for op in range(after.op + 1, asked.until_op + 1)
         )
-        # The first one says what it follows; that one itself may have rotted for good (H-5).
+        # Check the first batch's `prev`, because the batch before it may be unreadable (H-5).
         return batches if batches and batches[0].prev == after.hash else []
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
-        """Return durable batches for this member's own engine, at least one if there is one.
+        """Return durable batches for the local engine, at least one if the first is readable.
 
-        They end before a damaged one, which the replica has repaired (H-2, H-5).
+        The result stops before a damaged batch, which the replica must repair first (H-2, H-5).
         """
         lookup = self._lookup()
         found: list[Batch] = []
@@ -122,7 +121,7 @@ class ReplicaLog(QueuedLog):
         return found
 
     def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
-        """Read some of what no checkpoint of this member holds; see `GroupStorage`."""
+        """Scrub a part of the log after the local checkpoint. See `GroupStorage`."""
         held_op = max(self._content.log.base.op, self.superblock.checkpoint.op)
         return scrub_piece(self._lookup, self._content.log, max(from_op, held_op + 1))
 
@@ -186,7 +185,8 @@ class ReplicaLog(QueuedLog):
         log_view, vouch, unknown = duty.log_view, duty.vouch, duty.unknown
         content = self._content
         if content.view > log_view:
-            # Asked for before a bracket was durable: log and log view change together (I-3, S-16).
+            # A bracket became durable after this duty was issued. The log and its log view must
+            # change together (I-3, S-16).
             log_view, vouch, unknown = content.view, content.start, None
         superblock = msgspec.structs.replace(
             self.superblock,
@@ -204,8 +204,8 @@ class ReplicaLog(QueuedLog):
 
     def _save(self, superblock: Superblock) -> Steps:
         before = self.superblock
-        assert superblock.view >= before.view, "a promise went back (J3)"
-        assert superblock.log_view >= before.log_view, "a promise went back (J3)"
+        assert superblock.view >= before.view, "the saved view must not decrease (J3)"
+        assert superblock.log_view >= before.log_view, "the saved log view must not decrease (J3)"
         steps = saving(self._device, superblock, self._stored)
         while True:
             try:
@@ -231,9 +231,9 @@ class ReplicaLog(QueuedLog):
         return seal_frame(self.head, self._content.log_gen, self.superblock.log_view)
 
     def _rewrite(self, batch: Batch) -> Steps:
-        """Write a damaged batch once more, behind the log: nothing durable is overwritten (B-4).
+        """Append a new copy of a damaged batch. Durable frames are never overwritten (B-4).
 
-        The copy does not say what came before it, so a seal does.
+        A seal follows, because the copy does not record the log's head.
         """
         content = self._content
         if content.log.damaged.get(batch.op) not in (batch.hash, b""):
@@ -254,8 +254,8 @@ class ReplicaLog(QueuedLog):
         is_whole = duty.staged == duty.base
         frames = (yield from self._begin(duty.base, duty.view)) if is_whole else []
         bracket = content.bracket
-        assert bracket is not None, "nothing such staged"
-        assert bracket.stretch.base == duty.base, "nothing such staged"
+        assert bracket is not None, "no bracket is staged"
+        assert bracket.stretch.base == duty.base, "the staged bracket has another base"
         bracket.view, bracket.start = duty.view, duty.start
         if duty.checkpoint is not None:
             yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view)
@@ -267,9 +267,9 @@ class ReplicaLog(QueuedLog):
         content.adopt(bracket)
 
     def _begin_anew(self, duty: Install, checkpoint: Checkpoint) -> Steps:
-        """Let the log begin at a checkpoint, in one write of the superblock (C-3, C-6).
+        """Restart the log at a checkpoint, in one write of the superblock (C-3, C-6).
 
-        The bracket has no end: until the superblock says where it lies it is void.
+        This bracket has no commit frame. It takes effect only when the superblock points to it.
         """
         content, before = self._content, self.superblock
         unknown = before.unknown
@@ -291,7 +291,7 @@ class ReplicaLog(QueuedLog):
         self._retire(base)
 
     def _keep(self, duty: Keep) -> Steps:
-        """Name a checkpoint, and begin the log at a later segment; then older ones are free."""
+        """Save a checkpoint, and advance the log's base so that older segments can be recycled."""
         content, checkpoint = self._content, duty.checkpoint
         superblock = msgspec.structs.replace(self.superblock, checkpoint=checkpoint)
         if duty.is_fetched:
@@ -309,7 +309,7 @@ class ReplicaLog(QueuedLog):
             self._retire(base)
 
     def _retire(self, base: LogBase) -> None:
-        """Let go of the segments before the one where the log begins."""
+        """Turn the segments before the log's base into spares."""
         headers = [header for number, header in self._headers.items() if number < base.segment]
         for header in headers:
             name = self._writer.spare_for(header.number)
@@ -320,7 +320,7 @@ class ReplicaLog(QueuedLog):
     def _begin(
         self, base: BatchId, view: int
     ) -> Generator[tuple[str, int, memoryview] | None, None, list[NewFrame]]:
-        """Begin a bracket; an older one that was not closed is void."""
+        """Begin a bracket. This voids any older bracket that was not closed."""
         content, writer = self._content, self._writer
         note = BracketNote(base, self.head, log_gen=content.log_gen)
         yield from self._make_room(begin_frame(note, 0, view))
@@ -340,8 +340,8 @@ class ReplicaLog(QueuedLog):
         commit: NewFrame | None = None,
     ) -> Steps:
         bracket = self._content.bracket
-        assert bracket is not None, "staged behind a gap"
-        assert bracket.stretch.head == after, "staged behind a gap"
+        assert bracket is not None, "staged after a gap"
+        assert bracket.stretch.head == after, "staged after a gap"
         first = len(frames)
         frames += [batch_frame(batch, bracket.log_gen, view) for batch in batches]
         if commit is not None:
@@ -354,7 +354,7 @@ class ReplicaLog(QueuedLog):
     # ------------------------------------------------------------ frames and segments
 
     def _lay(self, frames: list[NewFrame], places: list[FramePosition]) -> Steps:
-        """Write frames; `places` tells where each of them lies."""
+        """Write frames, and append the position of each to `places`."""
         writer = self._writer
         while (start := len(places)) < len(frames):
             count, size_bytes = writer.take(frames, start)
@@ -369,7 +369,7 @@ class ReplicaLog(QueuedLog):
             yield file, offset, buffer
 
     def _make_room(self, frame: NewFrame) -> Steps:
-        """Enter the next segment if a frame does not fit this one."""
+        """Move to the next segment if a frame does not fit into the current one."""
         writer = self._writer
         while not writer.has_room(frame.size_bytes):
             if not writer.is_prepared:
@@ -385,7 +385,7 @@ class ReplicaLog(QueuedLog):
                 enter_segment(content, segment, after, frame.kind, batch, frame.log_gen, frame.body)
 
     def _prepare_here(self) -> bool:
-        """Make the next segment here and now; False without a descriptor for it."""
+        """Create the next segment synchronously. Return False if no descriptor is available."""
         preparation = self.plan_ahead(is_needed=True)
         assert preparation is not None
         try:
@@ -397,9 +397,9 @@ class ReplicaLog(QueuedLog):
         return True
 
     def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
-        """Take the segment that `carry_out` made, or learn how that failed.
+        """Accept the segment that `carry_out` created, or handle its error.
 
-        Without space or a descriptor the log goes on with what it has until it needs more.
+        After a lack of space or descriptors, the log continues in its current segment.
         """
         if error is None:
             self._writer.adopt(preparation)
@@ -412,14 +412,14 @@ class ReplicaLog(QueuedLog):
         self._turn()
 
     def _note_segment(self) -> Steps:
-        """Enter a segment in the superblock before its first frame: it is missed from then on."""
+        """Record the next segment in the superblock before its first use, to detect its loss."""
         superblock, number = self.superblock, self._writer.header.number + 1
         if self._writer.is_prepared and superblock.segment_max < number:
             yield from self._save(msgspec.structs.replace(superblock, segment_max=number))
 
 
 def _in_epoch(superblock: Superblock, table: MemberTable) -> Superblock:
-    """Return the superblock with another table of members."""
+    """Return the superblock with a new member table."""
     there = {one.incarnation for one in table.members}
     is_member = superblock.incarnation in there
     dropped = tuple(one for one in superblock.members if one.incarnation not in there)

@@ -1,12 +1,11 @@
-"""Opening the directory of a member of a group, and making one.
+"""Open and recover the log of a replica in a group.
 
-    opened = open_member(device, submitter=submitter)
+    opened = open_replica_log(device, submitter=submitter)
     replica = Replica(opened.replica_state(timing, limits))
-    ...
-    opened.log                  the `GroupStorage` of that replica
+    opened.log                  # the replica's `GroupStorage`
 
-A directory is made by `fusee.io.wal.files.format_directory`, with the group's member table, or
-by `found_group` from that of a lone engine, which becomes slot 0.
+The directory must come from `fusee.io.wal.files.format_directory`, with the group's member table,
+or from `fusee.io.wal.bootstrap.found_group`, which turns a standalone directory into slot 0.
 """
 
 from __future__ import annotations
@@ -49,28 +48,28 @@ _LOST = (SuperblockFault.QUORUM_LOST, SuperblockFault.FORKED, SuperblockFault.OU
 
 
 class NoPeerHasBatch(AcknowledgedDataLost):
-    """What is damaged cannot be asked for: the group has no other member."""
+    """A batch is damaged, and the group has no other member to fetch it from."""
 
 
 class OpenedReplicaLog(msgspec.Struct, frozen=True):
-    """A member's log that is open, and what opening it found."""
+    """A replica's open log, and what recovery found."""
 
     log: ReplicaLog
     superblock: Superblock
     tail: LogTail
-    """The end of the log. What lies before it is read through `log`."""
+    """The end of the log, in memory. Earlier batches are read through `log`."""
     commit_op: int
-    """Up to here the batches themselves say that they are decided."""
+    """The highest commit position recorded in the log itself."""
     ts_us: int
     """Group time never goes below this."""
     end: LogEnd
     repaired_copies: tuple[int, ...]
     rebuilt_for: str = ""
-    """The damage for which this opening has rebuilt the log; empty if it has not."""
+    """The damage that made this open rebuild the log, or "" if it was not rebuilt."""
 
     @property
     def reports(self) -> tuple[str, ...]:
-        """Lines that an operator must see; empty after an ordinary open."""
+        """Warnings for the operator. Empty after a normal open."""
         lines = [self.end.report] if self.end.report else []
         damaged = [entry.op for entry in self.tail.damaged()]
         if damaged:
@@ -90,7 +89,7 @@ class OpenedReplicaLog(msgspec.Struct, frozen=True):
         return tuple(lines)
 
     def replica_state(self, timing: ProtocolTiming, limits: Limits) -> ReplicaState:
-        """Return the state in which the member's replica begins."""
+        """Return the replica's initial state."""
         superblock, tail = self.superblock, self.tail
         unknown = superblock.unknown
         durable_op = tail.first_not_durable(tail.base.op) - 1
@@ -154,19 +153,18 @@ def open_replica_log(
     life: bytes = b"",
     stored: Checkpoint | None = None,
 ) -> OpenedReplicaLog:
-    """Open the directory of a member; its tail keeps `kept_batches` decided batches in memory.
+    """Open a replica's directory, keeping up to `kept_batches` committed batches in memory.
 
-    `stored` is the last mark that the run store in force has come to, if that was asked: the
-    superblock may not know of it yet.
+    `stored` is the last checkpoint that the run store has reached, if known. It may be newer than
+    the one in the superblock. `life` is a random ID of this open, by which the peers detect a
+    restored or copied directory (RM-2).
 
-    `life` is drawn for this opening: by it the others know a copy of the directory (RM-2).
+    A replica with peers opens after any damage to its log, and rebuilds the log if needed (S-23).
 
-    A member with peers opens after any damage to its log, which is rebuilt if need be (S-23).
-
-    Raises `MemberBarred` where the superblock is lost or older than the log: then the
-    replica is replaced, under a new incarnation (L-1). Raises `DirectoryRefused` for what is no
-    member's directory, or a later build's, and `AcknowledgedDataLost` for the damaged log of a
-    group of one (S-10). Nothing but copies of the superblock is changed then.
+    Raises `MemberBarred` if the superblock is lost or older than the log. The replica must then be
+    replaced, under a new incarnation (L-1). Raises `DirectoryRefused` if the directory is not a
+    member's or was written by a later release, and `AcknowledgedDataLost` for the damaged log of a
+    group of one (S-10). After an error, at most the superblock's copies have changed.
     """
     made = stored or Checkpoint()
     sizes = sizes or SegmentSizes()
@@ -178,8 +176,8 @@ def open_replica_log(
         if isinstance(lost, SuperblockRefused) and lost.fault not in _LOST:
             raise
         raise MemberBarred(
-            f"{lost} This is the directory of a member of a group, and a backup has forgotten what"
-            " the member promised since: replace the replica."
+            f"{lost} This directory belongs to a member of a group, and a restored backup would"
+            " lack the member's latest votes and acknowledgements: replace the replica."
         ) from lost
 
 
@@ -195,8 +193,8 @@ def _open(
     loaded = load_superblock(device)
     if loaded is None:
         raise MemberBarred(
-            "superblock: there is none. A member that lost its directory does not come back under"
-            " its old identity: replace the replica. Or check the path."
+            "there is no superblock file. Check the path. A member that lost its directory cannot"
+            " rejoin under its old identity: replace the replica."
         )
     stored, repaired = loaded
     _check_speaks(stored.superblock)
@@ -218,9 +216,9 @@ def _open(
         _check_alone(device, scan, end, stored.superblock)
         booted = msgspec.structs.replace(booted, unknown=None)
     tail = read_tail(device.read, scan, kept_batches)
-    # Where the log begins only now, older segments are let go of with the next opening.
+    # If this open advanced the base, the older segments are recycled at the next open.
     spares = load_spares(device, msgspec.structs.replace(booted, base=stored.superblock.base))
-    take_back(device)  # A crash may have come between that and the format (L-1).
+    take_back(device)  # A crash after the format may have left the reservation behind (L-1).
     stored = save_superblock(device, booted, stored)
     writer = ReplicaWriter(
         end,
@@ -234,8 +232,8 @@ def _open(
     writer.is_sealed = scan.is_sealed
     log = ReplicaLog(device, submitter, writer, stored, scan.content, scan.headers)
     if not end.is_certain:
-        # The doubt is in the superblock (S-11). What it is about must not be found again once a
-        # later view has resolved it, nor lie in front of what the log has instead (S-13).
+        # The superblock records the doubt (S-11). Overwrite the doubtful frame, so that no scan
+        # finds it again after a later view has resolved it, or in front of newer frames (S-13).
         log.submit_seal(_covered)
     return OpenedReplicaLog(
         log, booted, tail, scan.commit_op, booted.ts_us, end, tuple(repaired), rebuilt_for
@@ -251,34 +249,34 @@ def _scan(
 
 
 def _check_speaks(superblock: Superblock) -> None:
-    """Refuse a directory that is no member's, or must not speak for its member any more."""
+    """Refuse a directory that is not a member's, or whose member is barred."""
     if not superblock.is_of_group:
         raise DirectoryRefused(
-            "superblock: this directory belongs to a lone engine. Open it without a cluster, or"
-            " make it the first member of one: fusee cluster init --from."
+            "superblock: this directory belongs to a standalone engine. Open it without a"
+            " cluster, or make it the first member of one: fusee cluster init --from."
         )
     if superblock.role is Role.BARRED:
         raise MemberBarred(
-            "superblock: the other members know of more than this directory, which was set back to"
-            " an older copy, or is one. Start on an empty directory, and run `fusee cluster"
-            " replace`."
+            "superblock: the other members have seen a newer state of this directory, so it is an"
+            " older copy or was restored from one. Start on an empty directory, and run `fusee"
+            " cluster replace`."
         )
 
 
 def _covered(_: BaseException | None) -> None:
-    """A failure has stopped the log, as its next duty will say."""
+    """Ignore the seal's result. If it failed, the log has stopped and its next duty raises."""
 
 
 def _check_alone(device: Device, scan: ReplicaScan, end: LogEnd, superblock: Superblock) -> None:
-    """A group of one has nobody to ask, and reads its log as an engine that is alone (S-10).
+    """Recover a group of one by the standalone rules, because it has no peer to ask (S-10).
 
-    Damage is a refusal, and a doubt ends the log once it was looked at twice.
+    Damage refuses the open. A doubtful frame ends the log if a second scan gives the same result.
     """
     damaged = sorted(scan.content.log.damaged)
     if damaged:
         raise NoPeerHasBatch(
-            f"op {damaged[0]}: the batch is damaged, and this group has one replica: nobody else"
-            " has it. Nothing was opened or changed. Restore this directory from a backup.",
+            f"op {damaged[0]}: the batch is damaged, and this group has no other replica to fetch"
+            " it from. Nothing was opened or changed. Restore this directory from a backup.",
             [f"op {op}" for op in damaged],
         )
     if not end.is_certain and ReplicaScan(device.read, device.files(), superblock).run() != end:

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 def read_tail(read: ReadFunction, scan: ReplicaScan, kept_batches: int) -> LogTail:
-    """Return the end of the log: what is undecided, and as much before it as is kept.
+    """Read the end of the log into memory: all uncommitted batches, and some committed ones.
 
-    It begins before the first damaged batch, for nobody else remembers what is to be repaired;
-    decided batches in between are there by identity only.
+    The tail starts before the first damaged batch, because only the tail tracks what needs repair.
+    For older committed batches in it, only the identity is kept.
     """
     log = scan.content.log
     headers = {header.number: header for header in scan.headers}
@@ -49,7 +49,7 @@ def read_tail(read: ReadFunction, scan: ReplicaScan, kept_batches: int) -> LogTa
 
 
 def _first_kept(log: BatchRange, commit_op: int, kept_batches: int) -> int:
-    """Return the first op whose body stays in memory: all that is undecided, and some more."""
+    """Return the first op whose body stays in memory."""
     op = commit_op + 1
     left_bytes = STOP_STEPS_BYTES
     while op > max(log.base.op + 1, commit_op + 1 - kept_batches):
@@ -69,7 +69,7 @@ def _id_at(lookup: BatchReader, log: BatchRange, op: int) -> BatchId:
         return BatchId(op, batch.hash)
     if following is None:
         raise _changed(op)
-    return BatchId(op, following.prev)  # It is damaged, and a checkpoint holds it.
+    return BatchId(op, following.prev)  # The batch is damaged, but a checkpoint covers it.
 
 
 def _changed(op: int) -> DirectoryRefused:

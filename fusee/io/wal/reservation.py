@@ -1,13 +1,14 @@
-"""A blank directory's promise to become one member of one group, kept in the file `reserved`.
+"""Reserve a blank directory for one slot of one group, in the file `reserved`.
 
     blank ──reserve──> reserved ──found──> member
              <──release──
 
-Each arrow is one file that appears whole or not at all, so a crash leaves one of the three.
-The incarnation is drawn with the reservation: what the table of members will say of this
-directory is on its disk before anybody is told (L-1). Once there is a superblock the
-reservation has no meaning any more, and is taken back: whoever empties the directory by hand and
-leaves this file would else get a member that has forgotten everything under its old identity.
+Each transition creates one file atomically, so a crash leaves one of the three states. The
+reservation includes a new random incarnation, which is durable before any other process learns it
+(L-1).
+
+The reservation is cleared once there is a superblock. Otherwise an operator who emptied the
+directory but left this file would get a member with its old identity and none of its data.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ FILE = "reserved"
 
 
 class Reservation(msgspec.Struct, frozen=True, array_like=True):
-    """Which slot of which group the directory is kept for."""
+    """The group and slot for which a directory is reserved."""
 
     group_id: bytes
     slot: int
@@ -43,9 +44,9 @@ _decode = msgspec.msgpack.Decoder(Reservation | None).decode
 
 
 def load_reservation(device: Device) -> Reservation | None:
-    """Return what a blank directory is reserved for, None for nothing.
+    """Return the reservation of a blank directory, or None.
 
-    Raises `DirectoryRefused` where there is a superblock, or a file that cannot be read.
+    Raises `DirectoryRefused` if there is a superblock, or if the file is damaged.
     """
     if device.size(SUPERBLOCK) >= 0:
         raise DirectoryRefused(f"{SUPERBLOCK}: this directory is not blank")
@@ -61,24 +62,24 @@ def _read(device: Device) -> Reservation | None:
         if hash128(body) == block[:HASH_SIZE]:
             return _decode(body)
     except msgspec.MsgspecError:
-        pass  # As little ours as one whose checksum is wrong.
+        pass  # Treat it like a wrong checksum.
     raise DirectoryRefused(
-        f"{FILE}: it is damaged. The group was not founded with this directory: remove the file,"
-        " and run `fusee cluster init` again"
+        f"{FILE}: it is damaged. No group was created with this directory: remove the file, and"
+        " run `fusee cluster init` again"
     )
 
 
 def save_reservation(device: Device, reservation: Reservation | None) -> None:
-    """Reserve a blank directory durably, or release it. Raises OSError."""
+    """Durably reserve a blank directory, or release it with None. Raises OSError."""
     body = msgspec.msgpack.encode(reservation)
     device.create(FILE, (hash128(body), body))
 
 
 def take_back(device: Device) -> None:
-    """Release a directory that has its superblock, unless that was done. Raises OSError."""
+    """Clear the reservation of a formatted directory, if it still has one. Raises OSError."""
     if device.size(FILE) < 0:
         return
-    with suppress(OSError, DirectoryRefused):  # What cannot be read is written anew.
+    with suppress(OSError, DirectoryRefused):  # Overwrite a file that cannot be read.
         if _read(device) is None:
             return
     save_reservation(device, None)
@@ -87,12 +88,12 @@ def take_back(device: Device) -> None:
 def found_member(
     device: Device, reservation: Reservation, founded: BootstrapPoint, members: tuple[Member, ...]
 ) -> SuperblockVersion:
-    """Make a reserved directory a member of its group, durably. Raises `DirectoryRefused`.
+    """Durably turn a reserved directory into a member of its group. Raises `DirectoryRefused`.
 
-    `members` have this directory in its slot; see `fusee.io.wal.bootstrap`.
+    `members` must list this directory in its slot. See `fusee.io.wal.bootstrap`.
     """
     assert members[reservation.slot].incarnation == reservation.incarnation
     new = new_member(founded, members, reservation.slot)
-    stored = format_directory(device, new, now_us=0)  # Time comes with the log (TM-2).
+    stored = format_directory(device, new, now_us=0)  # The group's time comes from its log (TM-2).
     save_reservation(device, None)
     return stored

@@ -1,8 +1,8 @@
-"""The log of one directory: recovery at open, then frames, seals, segments and the superblock.
+"""The log of a standalone engine: recovery at open, then writing, trimming and reading.
 
-Belongs to one thread, the owner's. `submit` encodes into memory that the device lends and
-hands it to a `Submitter`, which writes here or on a thread of its own and reports back on
-the owner's. One write is in flight at a time.
+Use it on the owner's thread. `submit` encodes a frame into the device's buffer and passes it to a
+`Submitter`, which writes it inline or in a thread and reports back on the owner's thread. One write
+is in flight at a time.
 """
 
 from __future__ import annotations
@@ -52,11 +52,11 @@ _BATCH = FrameKind.BATCH
 
 
 class LogTrimmed(LookupError):
-    """The batch asked for lies before the log's base."""
+    """The requested batch lies before the log's base."""
 
 
 class StandaloneLog(WriteAheadLog[LogWriter]):
-    """The open log of one directory. Made by `open`."""
+    """The open log of a standalone engine. Create it with `open`."""
 
     def __init__(
         self,
@@ -86,13 +86,13 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         reads_ahead: bool = False,
         resumes: bool = False,
     ) -> RecoveryReport:
-        """Open the directory, handing every batch to `on_batch` in order of op.
+        """Open the directory, and pass its batches to `on_batch` in order.
 
-        With `resumes` only those from where the run store was last known to have the rest.
+        With `resumes`, segments that the run store is known to cover are skipped. With
+        `reads_ahead`, a thread prefetches the log. An empty directory is formatted as `format_new`.
 
-        With `reads_ahead` a thread reads while batches are checked and handed over. An empty
-        directory is formatted as `format_new`. Raises `DirectoryRefused` or
-        `AcknowledgedDataLost`; but for repaired superblock copies nothing is changed then.
+        Raises `DirectoryRefused` or `AcknowledgedDataLost`. In that case nothing is changed, except
+        that bad copies of the superblock may have been repaired.
         """
         sizes = sizes or SegmentSizes()
         loaded = load_superblock(device)
@@ -102,7 +102,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
             stored, repaired = format_directory(device, format_new, now_us=now_us), []
         else:
             raise DirectoryRefused(
-                "superblock: there is none; this is not a Fusee directory. Check the path."
+                "there is no superblock file, so this is not a Fusee directory. Check the path."
             )
         is_new = stored.superblock.boot_count == 0
         ensure_first_segment(device, stored.superblock, sizes)
@@ -145,7 +145,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
 
     @property
     def busy(self) -> bool:
-        """Whether a write is in flight, or waits for the segment that it goes to."""
+        """Whether a write is in flight or is waiting for the next segment."""
         return bool(self._writer.in_flight) or self._held is not None
 
     @property
@@ -156,11 +156,11 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
     # ------------------------------------------------------------ frames
 
     def submit(self, batch: Batch, durable_op: int, on_done: Done) -> None:
-        """Start writing the next batch. `durable_op` is what was durable before (S-1).
+        """Start writing the next batch. `durable_op` is the op that is durable so far (S-1).
 
-        A batch that no longer fits waits while somebody makes the next segment, also when there
-        are no descriptors for it now. Raises `StorageFull` if there is no space: nothing was
-        written then, a seal included, and the batch may be submitted again.
+        A batch that does not fit waits while the next segment is being created, or cannot be for
+        lack of descriptors. Raises `StorageFull` if there is no space. Nothing was written then,
+        not even a seal, and the batch may be submitted again.
         """
         if self.failed is not None:
             self._check_running()
@@ -184,13 +184,13 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
 
     @property
     def has_place_for_seal(self) -> bool:
-        """Whether a seal can be written now: it is not worth waiting for a segment."""
+        """Whether a seal can be written now. A seal never waits for a segment."""
         return self._writer.has_room(SEAL_BYTES) or self._writer.is_prepared
 
     def submit_seal(self, durable_op: int, on_done: Done) -> bool:
-        """Start writing a seal, which witnesses `durable_op` (S-7); return whether it did.
+        """Start writing a seal, which proves that `durable_op` was durable (S-7).
 
-        Nothing is written where it has no place yet.
+        Return False, and write nothing, if there is no room for it yet.
         """
         self._check_running()
         assert not self.busy, "one write in flight"
@@ -245,18 +245,18 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         self._on_done(error)
 
     def _covered(self, held: _Held, error: BaseException | None) -> None:
-        """A seal lies where the log was in doubt: the batch that does not fit there goes on."""
+        """Submit the waiting batch, now that a seal has overwritten the doubtful frame."""
         if error is None:
-            assert self._writer.is_prepared, "who reports a write cannot be told of a lack of space"
+            assert self._writer.is_prepared, "a write callback cannot raise StorageFull"
             self.submit(*held)
         else:
             *_, on_done = held
             on_done(error)
 
     def _is_next_made(self) -> bool:
-        """Say whether the next segment is there; it is made here and now if nobody did ahead.
+        """Return whether the next segment exists, creating it now if it was not preallocated.
 
-        Where it cannot be made now, whoever makes segments ahead goes on trying.
+        If that is not possible at the moment, `LogMaintenance` keeps trying.
         """
         if self._writer.is_prepared:
             return True
@@ -268,10 +268,11 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
     # ------------------------------------------------------------ segments
 
     def adopt(self, preparation: SegmentPlan, error: BaseException | None = None) -> None:
-        """Take the segment that `carry_out` made, or learn how that failed.
+        """Accept the segment that `carry_out` created, or handle its error.
 
-        Without space nothing was written, so the log goes on with what it has; a batch that
-        waits for the segment fails. Without a descriptor the batch waits for another attempt.
+        After a lack of space the log continues in its current segment, unless a batch is waiting
+        for the new one: then the log fails. After a lack of descriptors the batch waits for a
+        retry.
         """
         if error is None:
             error = self._note_segment(preparation)
@@ -291,9 +292,9 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
             self.submit(*held)
 
     def _note_segment(self, preparation: SegmentPlan) -> BaseException | None:
-        """Enter a segment in the superblock before its first frame; return why that failed.
+        """Record a segment in the superblock before its first use. Return the error, if any.
 
-        A segment file that is deleted later is missed at open by this entry.
+        This entry lets the next open detect that the segment's file was deleted.
         """
         number = preparation.header.number
         self._writer.adopt(preparation)
@@ -305,7 +306,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         return self.failed
 
     def prepare_ahead(self, *, is_needed: bool = False) -> bool:
-        """Make the next segment here if it is due; say whether one was made."""
+        """Create the next segment synchronously if it is due. Return whether one was created."""
         preparation = self.plan_ahead(is_needed=is_needed)
         if preparation is None:
             return False
@@ -322,10 +323,10 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
     def trim(
         self, before_op: int, checkpoint: Checkpoint | None = None, *, kept_bytes: int = 0
     ) -> int:
-        """Let go of segments that hold only batches below `before_op`; return how many.
+        """Recycle the segments that hold only batches below `before_op`. Return how many.
 
-        The newest `kept_bytes` of the log stay all the same.
-        The base is saved before a file is touched, together with the checkpoint that allows it.
+        The newest `kept_bytes` of the log are kept regardless. The new base, and the checkpoint
+        that allows it, are saved before any file is renamed.
         """
         self._check_running()
         superblock = self.superblock
@@ -347,13 +348,13 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
 
     @property
     def begin(self) -> LogBase:
-        """Where the part of the log begins that this process knows of."""
+        """The start of the part of the log that this process knows."""
         return self._writer.starts[0].base
 
     def settle(self, op: int, batch_hash: bytes) -> None:
-        """The run store has everything up to a batch, durably: the log need not keep it (RS-5).
+        """Record that the run store durably covers the log up to a batch, and trim it (RS-5).
 
-        The next opening reads from the segment behind it (RS-12).
+        The next open skips the segments that are covered (RS-12).
         """
         self._check_running()
         covered = self._writer.plan_trim(op + 1)
@@ -362,14 +363,14 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         self.save_superblock(self.superblock.settled(covered.base, Checkpoint(op, batch_hash)))
         self.trim(op + 1, kept_bytes=self._kept_bytes)
 
-    # ------------------------------------------------------------ reading, promises
+    # ------------------------------------------------------------ reading and the superblock
 
     def read(self, from_op: int, bytes_max: int) -> list[Batch]:
         """Return durable batches from `from_op` on: up to `bytes_max`, but at least one.
 
-        Empty if there is none yet. Raises `LogTrimmed` below the base of the log, OSError where
-        the disk cannot be read now, and `AcknowledgedDataLost` where it can be and holds
-        something else. The log goes on: what it writes does not depend on what was read.
+        Returns an empty list if there is none yet. Raises `LogTrimmed` below the log's base,
+        OSError if the disk cannot be read now, and `AcknowledgedDataLost` if it returns wrong data.
+        None of these stops the log, because its writes do not depend on reads.
         """
         durable_op = self._writer.durable_op
         if from_op > durable_op:
@@ -388,7 +389,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         )
 
     def save_superblock(self, superblock: Superblock) -> None:
-        """Make new promises durable; return when enough copies read back as written."""
+        """Save the superblock. Return once enough copies have been read back correctly."""
         self._check_running()
         before = self.superblock
         assert superblock.boot_count == before.boot_count
@@ -403,4 +404,4 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
 
 
 def _nobody(error: BaseException | None) -> None:
-    raise AssertionError("a write has ended that nobody began")
+    raise AssertionError("a write completed that was never submitted")

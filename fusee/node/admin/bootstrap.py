@@ -1,10 +1,7 @@
-"""A replica that belongs to no group yet: it listens, says so, and waits to be founded.
+"""A replica that has no group yet: it listens and waits for `fusee cluster init`.
 
-    founded = await await_founding(device, me, surroundings, host, port, tls)
-
-Nothing is formatted before `fusee cluster init` has reached every replica: each is reserved
-first, durably, and only then does any of them get the table of members. So a founding that was
-cut off is finished by the same command, or undone while nobody has the table (F-1, F-2).
+The command first reserves every replica durably, and only then sends them the member table. So the
+same command can finish an interrupted init, or undo it while no replica has the table (F-1, F-2).
 """
 
 from __future__ import annotations
@@ -52,22 +49,22 @@ if TYPE_CHECKING:
 
 
 class ReplicaIdentity(msgspec.Struct, frozen=True):
-    """What the application's code says of this replica."""
+    """This replica's identity, as configured by the application."""
 
     cluster: str
     name: str
     address: str
-    """Where the others find it."""
+    """The address at which its peers reach it."""
     version: str
     replicas: tuple[str, ...] = ()
-    """Where all of them are to be, this one among them."""
+    """The addresses of all replicas, including this one."""
 
 
 class UninitializedNode:
-    """Answers operators on behalf of a directory that is of no group.
+    """Answers operators for a directory that belongs to no group.
 
-    It is empty, or that of an engine that ran alone: the latter can only be slot 0 of a group
-    that keeps its id and begins with its log. Implements
+    The directory is empty, or belongs to a standalone engine. In the second case it can only become
+    slot 0 of a group that keeps its ID and starts with its log. Implements
     `fusee.io.net.admin_connection.RequestHandler`.
     """
 
@@ -78,12 +75,12 @@ class UninitializedNode:
         surroundings: Environment,
         checkpoint: Callable[[], Checkpoint] = Checkpoint,
     ) -> None:
-        """`checkpoint` returns what a group on this log begins with (F-4).
+        """`checkpoint` returns the initial checkpoint of a group created from this log (F-4).
 
-        Raises `DirectoryRefused` if the directory is a member's, or damaged.
+        Raises `DirectoryRefused` if the directory belongs to a group or is damaged.
         """
         self.founded: asyncio.Future[Superblock] = asyncio.get_running_loop().create_future()
-        """Done once the directory is a member's; failed if its disk is."""
+        """Resolves when the directory has joined a group, and fails if the disk does."""
         self._device = device
         self._me = me
         self._surroundings = surroundings
@@ -103,10 +100,10 @@ class UninitializedNode:
         )
 
     async def answer(self, question: Question) -> Answer:
-        """Answer one question."""
+        """Answer one request."""
         if self.founded.done():
             return RequestRefusal(
-                RequestRefusalReason.NOT_BLANK, f"{self._me.name} joins its group just now"
+                RequestRefusalReason.NOT_BLANK, f"{self._me.name} is already joining its group"
             )
         try:
             match question:
@@ -134,7 +131,7 @@ class UninitializedNode:
                 RequestRefusalReason.FAILED, f"{self._me.name}: {error}"[:TEXT_MAX]
             )
         except OSError as error:
-            # Nobody knows what the disk holds (S-8): only a new process may look.
+            # The disk's content is now unknown, so the process must restart (S-8).
             self.founded.set_exception(error)
             return RequestRefusal(
                 RequestRefusalReason.FAILED, f"the disk of {self._me.name} failed: {error}"
@@ -164,7 +161,7 @@ class UninitializedNode:
         )
 
     def _reserve(self, asked: Reserve) -> Reserved | RequestRefusal:
-        """Keep the directory for a slot. The same question again has the same answer (F-1)."""
+        """Reserve the directory for a slot. A repeated request gets the same answer (F-1)."""
         reserved = self._reserved
         if reserved is None:
             incarnation = self._surroundings.entropy(16)
@@ -176,7 +173,7 @@ class UninitializedNode:
         return Reserved(reserved.incarnation)
 
     def _found(self, asked: CreateGroup) -> GroupCreated | RequestRefusal:
-        """Become a member, if the table has this directory where it was reserved (F-2)."""
+        """Become a member, if the table lists this directory in its reserved slot (F-2)."""
         name, reserved = self._me.name, self._reserved
         if reserved is None:
             return RequestRefusal(
@@ -191,7 +188,7 @@ class UninitializedNode:
         ):
             return RequestRefusal(
                 RequestRefusalReason.BAD_TABLE,
-                f"the table of members does not have {name} in its slot",
+                f"the member table does not list {name} in its reserved slot",
             )
         if self._has_log:
             founded = found_group(
@@ -206,7 +203,7 @@ class UninitializedNode:
         return GroupCreated(founded.head, founded.shard_count)
 
     def _learn(self, asked: BecomeLearner) -> GroupCreated | RequestRefusal:
-        """Become a learner of a group that goes on (M-8); it will say when this is a member."""
+        """Become a learner of an existing group, which later makes it a member (M-8)."""
         name, reserved, own = self._me.name, self._reserved, asked.own
         if reserved is None or self._has_log:
             return RequestRefusal(
@@ -216,25 +213,25 @@ class UninitializedNode:
             return self._no_other(reserved)
         if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
             return RequestRefusal(
-                RequestRefusalReason.BAD_TABLE, f"{name} does not fit into the table of members"
+                RequestRefusalReason.BAD_TABLE, f"{name} does not fit into the member table"
             )
         if any(one.incarnation == own.incarnation for one in asked.members):
             return RequestRefusal(
                 RequestRefusalReason.BAD_TABLE,
-                f"{name} is in the table of members already. If an init was cut off, fusee cluster"
-                " init finishes it. Else start it on a directory that is quite empty",
+                f"{name} is already in the member table. If an init was interrupted, fusee cluster"
+                " init finishes it. Otherwise start the replica on a completely empty directory",
             )
         group = GroupFounded(
             asked.group_id, shard_count=asked.shard_count, format_level=asked.format_level
         )
         new = new_learner(group, asked.epoch, asked.members, own)
-        format_directory(self._device, new, now_us=0)  # Time comes with the log (TM-2).
+        format_directory(self._device, new, now_us=0)  # The group's time comes from its log (TM-2).
         save_reservation(self._device, None)
         self._end()
         return GroupCreated()
 
     def _end(self) -> None:
-        """The directory is of a group."""
+        """Report that the directory now belongs to a group."""
         loaded = load_superblock(self._device)
         assert loaded is not None, "it was written just now"
         self.founded.set_result(loaded[0].superblock)
@@ -258,16 +255,16 @@ class UninitializedNode:
 
 
 class _NoGroup:
-    """Hears no message, since no replica is let in. Implements `fusee.io.net.peers.PeersOwner`."""
+    """A `fusee.io.net.peers.PeersOwner` for a blank replica, which accepts no peers."""
 
     def on_message(self, slot: int, message: AnyMessage) -> None:
-        raise AssertionError("a blank replica has let another one in")
+        raise AssertionError("a blank replica accepted a peer")
 
     def on_connected(self, slot: int) -> None:
-        raise AssertionError("a blank replica has let another one in")
+        raise AssertionError("a blank replica accepted a peer")
 
     def on_disconnected(self, slot: int) -> None:
-        raise AssertionError("a blank replica had let another one in")
+        raise AssertionError("a blank replica accepted a peer")
 
     def on_failure(self, error: BaseException) -> None:
         raise error
@@ -284,11 +281,11 @@ async def await_founding(
     on_waiting: Callable[[], None],
     checkpoint: Callable[[], Checkpoint] = Checkpoint,
 ) -> Superblock:
-    """Listen until the directory is a member's, and return its superblock.
+    """Listen until the directory has joined a group, and return its superblock.
 
-    `on_waiting` is called once operators can reach the replica. The listener is closed in the
-    end, so that the member's own can take its place. Raises OSError where the address cannot be
-    had or the disk fails, and `DirectoryRefused`.
+    `on_waiting` is called once operators can reach the replica. The listener is closed afterwards,
+    so that the node can bind the address. Raises `DirectoryRefused`, or OSError if the address
+    cannot be bound or the disk fails.
     """
     blank = UninitializedNode(device, me, surroundings, checkpoint)
     nobody = LocalIdentity(me.cluster, 0, bytes(16), me.version)

@@ -1,7 +1,7 @@
-"""Answers operators on behalf of a member of a group, on the node's own thread.
+"""Answer operators' requests to a member of a group, on the node's thread.
 
-What is asked about a view that is over by now is refused: the operator decided on another
-state of the group than this one (AD-5).
+A request that names another view than the current one is refused, because the operator based it on
+an outdated state of the group (AD-5).
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class AdminHandler:
         self._changes = ReconfigRequests(me, node)
 
     async def answer(self, question: Question) -> Answer:
-        """Answer one question."""
+        """Answer one request."""
         match question:
             case GetStatus():
                 return self._standing()
@@ -99,7 +99,7 @@ class AdminHandler:
         return self._node.replica.state.table.members
 
     def _is_founded_as(self, group_id: bytes, slot: int) -> bool:
-        """Whether a founding that was cut off had come so far here (F-1)."""
+        """Return whether an interrupted init has already put this replica in that slot (F-1)."""
         return (self._me.group_id, self._me.slot) == (group_id, slot)
 
     def _standing(self) -> StatusReply:
@@ -168,11 +168,13 @@ class AdminHandler:
             return refused
         if not self._node.watched.status().is_leading:
             return RequestRefusal(
-                RequestRefusalReason.NOT_LEADING, f"{self._name} does not lead view {asked.view}"
+                RequestRefusalReason.NOT_LEADING,
+                f"{self._name} is not the primary of view {asked.view}",
             )
         if asked.to >= len(self._members) or asked.to == self._me.slot:
             return RequestRefusal(
-                RequestRefusalReason.NOT_LEADING, f"slot {asked.to} is no other replica"
+                RequestRefusalReason.NOT_LEADING,
+                f"slot {asked.to} is not another replica of this group",
             )
         self._node.watched.asked_by = asked.by
         return await self._handovers.begin(asked.to, asked.grace_ms / 1000)
@@ -180,7 +182,7 @@ class AdminHandler:
     def _drain(self, asked: Drain) -> OperationStarted | RequestRefusal:
         if asked.group_id != self._me.group_id:
             return RequestRefusal(
-                RequestRefusalReason.OTHER_GROUP, f"{self._name} is not of this group"
+                RequestRefusalReason.OTHER_GROUP, f"{self._name} does not belong to this group"
             )
         self._node.watched.is_drained = asked.is_drained
         return OperationStarted()
@@ -203,7 +205,8 @@ class AdminHandler:
             return self._no_group()
         if not self._node.replica.give_up(log_selection.UndecidedBatch(asked.op, asked.hash)):
             return RequestRefusal(
-                RequestRefusalReason.NOT_OPEN, f"{self._name} is in no view change: look again"
+                RequestRefusalReason.NOT_OPEN,
+                f"{self._name} is not in a view change; check fusee cluster status",
             )
         self._node.watched.asked_by = asked.by
         self._node.watched.note_decision()
@@ -211,16 +214,18 @@ class AdminHandler:
 
     def _no_group(self) -> RequestRefusal:
         return RequestRefusal(
-            RequestRefusalReason.OTHER_GROUP, f"{self._name} is not of this group"
+            RequestRefusalReason.OTHER_GROUP, f"{self._name} does not belong to this group"
         )
 
     def _refused(self, asked: HandOver | LeaveView) -> RequestRefusal | None:
-        """Refuse what was decided for another group or another view."""
+        """Return a refusal if the request names another group or view, else None."""
         view = self._node.watched.status().view
         if asked.group_id != self._me.group_id:
             return self._no_group()
         if asked.view != view:
-            text = f"{self._name} is in view {view} by now, not in {asked.view}: look again"
+            text = (
+                f"{self._name} is now in view {view}, not {asked.view}; check fusee cluster status"
+            )
             return RequestRefusal(RequestRefusalReason.OTHER_VIEW, text)
         return None
 
@@ -234,7 +239,7 @@ def _undecided(state: ReplicaState) -> BlockingBatch | None:
 
 
 def _copied(origin: Origin, slot: int) -> ViewBegun:
-    """Return the oldest thing to tell of a log that came from another group, before any view."""
+    """Return the first history entry of a log that was copied from another group."""
     return ViewBegun(0, slot, origin.at_us, origin.cause, 0)
 
 

@@ -1,11 +1,11 @@
-"""An operator's handover on its way through the engine, which may have functions running.
+"""Pass a handover request to the engine, which first lets its running steps finish.
 
-    node's thread                          application's loop
-    desk ── begin ──> HandoverLine ──────> engine: ends functions, hands over
-         <── Begun ──             <─────── what was cut off
+    node's thread                                    application's loop
+    AdminHandler ── begin ──> HandoverBridge ──────> the engine waits for steps, then hands over
+                 <── OperationStarted ──     <────── the steps that were interrupted
 
-The engine has the grace and a little more. If it does not answer, its loop hangs, and the node
-hands over without it (HO-4).
+The engine has the grace period and a little more. If it does not answer, its loop is assumed to
+hang, and the node hands over without it (HO-4).
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 Tell = Callable[[tuple[InterruptedStep, ...]], None]
-"""Takes the functions that were cut off; from any thread."""
+"""Receives the steps that were interrupted. May be called from any thread."""
 OnAsked = Callable[[int, float, Tell], None]
-"""Gets who is to lead, how many seconds functions may take to end, and whom to tell."""
+"""Receives the successor's slot, the grace period in seconds, and the callback for the result."""
 
 
 class HandoverBridge:
-    """Between one node and its engine. One handover of a view is under way at a time."""
+    """Connects one node and its engine for handovers. Each view has at most one in progress."""
 
     def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake) -> None:
         self._node = node
@@ -39,35 +39,35 @@ class HandoverBridge:
         self._wake_node = wake_node
         self._on_asked: OnAsked = _nothing_runs
         self._going: dict[int, asyncio.Task[OperationStarted]] = {}
-        """By the view that each is to end; one may outlast that by its grace (HO-5)."""
+        """The handovers in progress, by view. One may outlast its view by its grace (HO-5)."""
 
     def listen(self, on_asked: OnAsked) -> None:
-        """Say who is asked, on the engine's thread."""
+        """Set the callback that is asked for a handover, on the engine's thread."""
         self._on_asked = on_asked
 
     # ------------------------------------------------------------ the node's thread
 
     async def begin(self, slot: int, grace_s: float) -> OperationStarted:
-        """Hand over, or join the handover that is under way; return once it has begun."""
+        """Start a handover, or join the one in progress. Return once the node is handing over."""
         going = self._going.get(self._node.replica.state.view) or self._start(slot, grace_s)
-        # An operator who hangs up does not end what has begun.
+        # The handover continues if the operator disconnects.
         return await asyncio.shield(going)
 
     def look(self) -> None:
-        """Hand over where another replica is fitter to lead (GN-10); for every tick."""
+        """Hand over if this primary is unhealthy and a backup is not (GN-10). Call each tick."""
         if self._node.replica.state.view in self._going:
             return
         slot = self._node.passing.fitter()
         if slot is not None:
             LOGGER.warning(
-                "%s; replica %s is to lead",
+                "%s; handing over to replica %s",
                 self._node.passing.burden,
                 self._node.replica.state.table.members[slot].name,
             )
             self._start(slot, HANDOVER_GRACE_S)
 
     async def close(self) -> None:
-        """The node ends."""
+        """Cancel the handovers in progress."""
         for going in list(self._going.values()):
             going.cancel()
             await asyncio.wait((going,))
@@ -93,7 +93,9 @@ class HandoverBridge:
         if told.done():
             return OperationStarted(told.result())
         return OperationStarted(
-            note="its application did not answer in time: functions that run there run again"
+            note=(
+                "its application did not answer in time, so the steps that run there will run again"
+            )
         )
 
 
@@ -105,5 +107,5 @@ def _take(
 
 
 def _nothing_runs(slot: int, grace_s: float, tell: Tell) -> None:
-    """No engine listens yet."""
+    """Report no interrupted steps, because no engine is attached yet."""
     tell(())

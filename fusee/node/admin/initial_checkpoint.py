@@ -1,7 +1,8 @@
-"""The run store of an engine that ran alone, as the checkpoint that a group begins with.
+"""Turn a standalone engine's run store into the initial checkpoint of a new group.
 
-The others can have no batch of a log that was let go of. So they take a checkpoint (C-6), and there
-must be one before anything is decided: the store as it stands at the end of the log (F-4).
+If the log was trimmed, the other members cannot fetch its early batches and need a checkpoint
+instead (C-6). It must exist before the group commits anything, so it is the run store at the end of
+the log (F-4).
 """
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ if TYPE_CHECKING:
 
 
 def founding_checkpoint(device: Device, stores: Stores) -> Checkpoint:
-    """Bring the store of a locked directory to the end of its log, durably; return what it is.
+    """Durably apply the whole log to the store of a locked directory, and return its checkpoint.
 
-    That is none where the log reaches back to its first batch: the others take it as it is. Raises
-    `DirectoryRefused` where the store cannot be used, and as `LogScan.batches`.
+    The checkpoint is empty if the log still begins with its first batch, because the other members
+    then copy the log. Raises `DirectoryRefused` if the store is unusable, and the errors of
+    `LogScan.batches`.
     """
     superblock = read_superblock(device)
     if superblock is None or superblock.base.op == 0:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class PendingReconfigs:
-    """What one node was asked for; the group decides."""
+    """Tracks the reconfiguration that operators wait for, until the group commits it (M-11)."""
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
@@ -23,7 +23,7 @@ class PendingReconfigs:
     def add(
         self, members: tuple[Member, ...], then: Callable[[bool], object], level: int = 0
     ) -> None:
-        """Wish for members and a level; `then` hears whether the group has decided on them."""
+        """Request a member table and format level. `then` receives whether they were committed."""
         if self._replica.wish(members, level):
             self._wished, self._level = members, level
             self._waiting.append(then)
@@ -31,14 +31,14 @@ class PendingReconfigs:
             then(False)
 
     def look(self) -> None:
-        """After each input: answer who waits if the wish is fulfilled, or gone."""
+        """Answer the waiters if the change was committed or abandoned."""
         state = self._replica.state
         if self._waiting and state.wish is None:
             table = state.table
             self.end(is_done=table.members == self._wished and table.format_level >= self._level)
 
     def end(self, *, is_done: bool) -> None:
-        """Answer everybody who waits."""
+        """Answer all waiters."""
         waiting, self._waiting = self._waiting, []
         for then in waiting:
             then(is_done)

@@ -1,10 +1,10 @@
-"""An operator has a group take in learners: in the place of a member, or besides the others.
+"""Handle operators' requests to replace a member, grow the group or raise its format level.
 
-    Replace, Grow ──> a wish ──the learners are near──> the group decides ──> Replaced
-                         └─ in time they were not ──> nobody wishes any more (M-12)
+    Replace, Grow ──> pending table ──the learners catch up──> committed ──> Replaced
+                            └── they do not catch up in time ──> withdrawn (M-12)
 
-RaiseLevel takes the same way, with the same members and no learners (K-4).
-The same question again has the same answer (M-11).
+RaiseLevel takes the same path, with the same members and no learners (K-4). A repeated request gets
+the same answer (M-11).
 """
 
 from __future__ import annotations
@@ -24,61 +24,73 @@ if TYPE_CHECKING:
     from fusee.wire.hello import LocalIdentity
 
 GROWTH = 2
-"""So many join at once: one becomes three, and three become five."""
+"""The number of members that join at once: one grows to three, and three to five."""
 SILENT_MS = 1_000
-"""Whoever says nothing for so long is what the group waits for, however near it was."""
+"""A learner that is silent for this long is reported as not answering, however small its lag."""
 
 
 class ReconfigRequests:
-    """Carries out what one replica is asked. Lives on the node's thread."""
+    """Validates reconfiguration requests and waits for their outcome, on the node's thread."""
 
     def __init__(self, me: LocalIdentity, node: GroupNode) -> None:
         self._me = me
         self._node = node
 
     async def carry_out(self, asked: Replace | Grow) -> Replaced | RequestRefusal:
-        """Have the members that are asked for; answer once that is decided, or will not be."""
+        """Change the members. Answer once the change is committed or has failed."""
         name, table = self._name, self._node.replica.state.table
         new = asked.members if isinstance(asked, Grow) else (asked.member,)
         if asked.group_id != self._me.group_id:
-            return RequestRefusal(RequestRefusalReason.OTHER_GROUP, f"{name} is not of this group")
+            return RequestRefusal(
+                RequestRefusalReason.OTHER_GROUP, f"{name} does not belong to this group"
+            )
         if new and set(new) <= set(table.members):
             return Replaced(table.epoch)
         if asked.epoch != table.epoch:
-            text = f"{name} is in epoch {table.epoch} by now, not in {asked.epoch}: look again"
+            text = (
+                f"{name} is now in epoch {table.epoch}, not {asked.epoch}; check fusee cluster"
+                " status"
+            )
             return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
         members = _members_after(table, asked)
         if not is_table(members):
             names = " and ".join(one.name for one in new) or "nobody"
             return RequestRefusal(
                 RequestRefusalReason.BAD_TABLE,
-                f"{names}: this does not fit into the table of members",
+                f"{names}: this change does not give a valid member table",
             )
         if not self._node.watched.is_leading:
-            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} does not lead")
+            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} is not the primary")
         wish = self._node.replica.state.wish
         if wish is not None and wish.members != members:
             return RequestRefusal(
-                RequestRefusalReason.CHANGING, "other members are on their way: wait for them"
+                RequestRefusalReason.CHANGING,
+                "another membership change is in progress; wait for it to finish",
             )
         return await self._wait_for(members, asked.epoch, asked.within_ms / 1000)
 
     async def raise_level(self, asked: RaiseLevel) -> Replaced | RequestRefusal:
-        """Commit a format level; answer once that is decided, or will not be."""
+        """Raise the format level. Answer once the change is committed or has failed."""
         name, state, level = self._name, self._node.replica.state, asked.format_level
         table = state.table
         if asked.group_id != self._me.group_id:
-            return RequestRefusal(RequestRefusalReason.OTHER_GROUP, f"{name} is not of this group")
+            return RequestRefusal(
+                RequestRefusalReason.OTHER_GROUP, f"{name} does not belong to this group"
+            )
         if table.format_level >= level:
             return Replaced(table.epoch)
         if asked.epoch != table.epoch:
-            text = f"{name} is in epoch {table.epoch} by now, not in {asked.epoch}: look again"
+            text = (
+                f"{name} is now in epoch {table.epoch}, not {asked.epoch}; check fusee cluster"
+                " status"
+            )
             return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
         if not self._node.watched.is_leading:
-            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} does not lead")
+            return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} is not the primary")
         if state.wish is not None and state.wish.members != table.members:
             return RequestRefusal(
-                RequestRefusalReason.CHANGING, "other members are on their way: wait for them"
+                RequestRefusalReason.CHANGING,
+                "another membership change is in progress; wait for it to finish",
             )
         unready = [
             f"{table.members[slot].name} reads only format level {found}"
@@ -111,19 +123,20 @@ class ReconfigRequests:
             return Replaced(epoch + 1)
         return RequestRefusal(
             RequestRefusalReason.NOT_LEADING,
-            f"{self._name} leads no more, or nobody waits: look again",
+            f"{self._name} is no longer the primary, or the change was withdrawn; check fusee"
+            " cluster status",
         )
 
     def _missing(self) -> str:
-        """Say whom the group still waits for."""
+        """Describe the learners that the group is still waiting for."""
         names = {one.slot: f"{one.name} at {one.address}" for one in self._node.watched.coming}
         told = [
             f"{names[one.slot]} does not answer"
             if one.heard_ms is None or one.heard_ms > SILENT_MS
-            else f"{names[one.slot]} misses {one.lag:,} batches"
+            else f"{names[one.slot]} is {one.lag:,} batches behind"
             for one in self._node.watched.learners
         ]
-        return "; ".join(told) or "the group is deciding it"
+        return "; ".join(told) or "the group is still committing the change"
 
     @property
     def _name(self) -> str:
@@ -131,7 +144,7 @@ class ReconfigRequests:
 
 
 def _members_after(table: MemberTable, asked: Replace | Grow) -> tuple[Member, ...]:
-    """Return the table that is asked for; an empty one for what nobody may ask for."""
+    """Return the requested member table, or an empty one if the request is invalid."""
     if isinstance(asked, Grow):
         return (*table.members, *asked.members) if len(asked.members) == GROWTH else ()
     new = asked.member
