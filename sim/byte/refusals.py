@@ -16,7 +16,7 @@ _REFUSALS: Final = (
     ("later build", "refused:later-build"),
     ("belongs to another directory", "refused:foreign"),
     ("holds a different batch", "refused:mixed"),
-    ("there is none", "refused:no-superblock"),
+    ("no superblock file", "refused:no-superblock"),
     ("no superblock", "refused:log-without-superblock"),
     ("file is missing", "refused:missing"),
     ("cut short", "refused:short"),

@@ -110,7 +110,7 @@ def test_it_says_why_a_run_store_will_be_built_anew_from_a_log_that_has_it_all(f
 
     facts, done = facts_of(fusee, tmp_path)
 
-    said = "the run store will be built anew from the log at the next open: file is not a database"
+    said = "the run store will be rebuilt from the log at the next open: file is not a database"
     assert (done.exit_code, facts["reports"], done.stderr) == (0, [said], f"note: {said}\n")
 
 
@@ -136,7 +136,7 @@ def test_why_a_run_store_is_built_anew_does_not_depend_on_its_path(
     facts, _ = facts_of(fusee, tmp_path / name)
 
     assert facts["reports"] == [
-        f"the run store will be built anew from the log at the next open: {why}"
+        f"the run store will be rebuilt from the log at the next open: {why}"
     ]
 
 

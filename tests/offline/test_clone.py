@@ -82,7 +82,7 @@ def test_a_disk_that_takes_no_more_is_not_taken_for_damage(tmp_path):
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (SEGMENT_SIZE_FIRST + MIB, before[1]))
     try:
-        with pytest.raises(DirectoryRefused, match="copy cannot be made: disk I/O error"):
+        with pytest.raises(DirectoryRefused, match="copy cannot be created: disk I/O error"):
             copy_store(tmp_path / "copy", found.store, Origin("copied", 5, bytes(16)), SHARD_COUNT)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)

@@ -140,7 +140,7 @@ def test_damage_that_nothing_makes_up_for_is_said_with_what_to_do(tmp_path):
     trim(tmp_path)
     damage(tmp_path)
 
-    with pytest.raises(RunStoreDamaged, match="a row of the run store is damaged.* take a backup"):
+    with pytest.raises(RunStoreDamaged, match="a row of the run store is damaged.* use a backup"):
         OfflineDirectory(tmp_path).ask(ids)
 
 

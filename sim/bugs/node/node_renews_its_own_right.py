@@ -2,9 +2,9 @@ DESCRIPTION = "Whatever a primary does renews its right to act, not only a quoru
 MODULE = "fusee.node.group_node"
 FRAGMENT = """\
         self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
-        # The clock is read last"""
+        # Read the clock last"""
 INSTEAD = """\
         self.may_act = (reign, self._clock.monotonic_ns() + state.quorum_ns)
-        # The clock is read last"""
+        # Read the clock last"""
 LEVEL = "node"
 SCENARIO = "the_right_to_act_outlives_nothing"

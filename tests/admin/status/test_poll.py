@@ -145,7 +145,7 @@ async def test_a_desk_that_fails_says_so_and_goes_on(caplog):
         assert answer == RequestRefusal("failed", "KeyError: 'lost'")
         desk.says = lambda question: standing(0)
         assert await ask(address, GetStatus()) == standing(0)
-    assert "an operator's question failed" in caplog.text
+    assert "an operator's request failed" in caplog.text
 
 
 @in_loop

@@ -133,7 +133,7 @@ def test_no_log_is_begun_beside_the_runs_of_one_that_is_lost(path):
     for lost in (path / sb.FILE, *_segments(path)):
         lost.unlink()
     (path / FILE).write_bytes(b"restored without its log")
-    assert "there is a run store, and no log" in str(_refused(path, DirectoryRefused))
+    assert "there is a run store, but its log is lost" in str(_refused(path, DirectoryRefused))
 
 
 # ---------------------------------------------------------------- segments

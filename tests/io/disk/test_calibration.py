@@ -72,7 +72,7 @@ def test_no_flipped_byte_is_trusted(measured):
 @pytest.mark.parametrize("content", [b"", b"\xff\xfe", b"{}", b"[1]", b'{"format": 2}'])
 def test_foreign_content_is_measured_over(measured, content):
     (measured / CALIBRATION_FILE).write_bytes(content)
-    assert "damaged or of another version" in why_not(measured)
+    assert "damaged or from another version" in why_not(measured)
     calibrate(measured)
     assert why_not(measured) == "remembered"
 
@@ -87,7 +87,7 @@ def test_a_method_of_another_system_is_not_used(measured):
     other = Method.FULLFSYNC if sys.platform == "linux" else Method.DIRECT
     foreign = msgspec.structs.replace(calibrate(measured), method=other)
     (measured / CALIBRATION_FILE).write_bytes(encode(foreign))
-    assert why_not(measured) == f"{other} does not exist here"
+    assert why_not(measured) == f"the write method {other} is not available on this system"
 
 
 def test_another_kernel_means_another_measurement(measured):

@@ -163,7 +163,9 @@ def test_after_a_failure_nothing_is_written_again(device):
         lambda: device.create("b", [b""]),
         lambda: device.rename("a", "c"),
     ):
-        with pytest.raises(OSError, match="nothing is written after a failure") as refused:
+        with pytest.raises(
+            OSError, match="writing is disabled after an earlier failure"
+        ) as refused:
             attempt()
         assert refused.value.errno == errno.EIO
     assert isinstance(device.failure, FileNotFoundError)
@@ -181,7 +183,7 @@ def test_a_write_cut_short_by_the_system_is_an_error(device):
             device.write("a", 2 * BLOCK_SIZE, blocks("x", "y"))
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
-    with pytest.raises(OSError, match="nothing is written after a failure"):
+    with pytest.raises(OSError, match="writing is disabled after an earlier failure"):
         device.write("a", 0, blocks("z"))
 
 
@@ -354,5 +356,5 @@ def test_a_file_made_while_another_write_failed_is_not_written(device, directory
 
     device.create("b", chunks())
 
-    with pytest.raises(OSError, match="nothing is written after a failure"):
+    with pytest.raises(OSError, match="writing is disabled after an earlier failure"):
         device.write("b", 0, blocks("c"))

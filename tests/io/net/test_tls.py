@@ -89,7 +89,7 @@ SPOILED = {
     other_authority: "signed by",
     out_of_date: "expired",
     other_key: "do not belong together",
-    half_written: "no PEM",
+    half_written: "not PEM",
     no_name: "subjectAltName",
     gone: "No such file",
 }

@@ -68,7 +68,7 @@ def test_a_log_that_was_let_go_of_needs_the_checkpoint_of_its_end():
     assert log.log.trim(20, checkpoint) > 0
     device = open_log(log.device).device
     for wrong in (Checkpoint(), msgspec.structs.replace(checkpoint, op=last.op - 1)):
-        with pytest.raises(DirectoryRefused, match="was not brought to its end, batch 30"):
+        with pytest.raises(DirectoryRefused, match="has not reached the log's end, batch 30"):
             found_group(device, TABLE, wrong)
     found_group(device, TABLE, checkpoint)
     assert MemberLog(device).opened.superblock.checkpoint == checkpoint

@@ -85,7 +85,7 @@ def test_a_kill_at_any_write_leaves_no_directory_or_a_whole_one(tmp_path):
 
 def test_what_the_system_refuses_is_said(tmp_path):
     (tmp_path / "file").touch()
-    with pytest.raises(DirectoryRefused, match="cannot be made: .*Not a directory"):
+    with pytest.raises(DirectoryRefused, match="cannot be created: .*Not a directory"):
         create_directory(tmp_path / "file" / "new", lambda device: None)
 
 
@@ -108,5 +108,5 @@ def test_a_directory_is_there_whole_or_not_at_all(tmp_path):
     create_directory(unfinished, fill)
     assert create_directory(new, fill) == 1
     assert os.listdir(new.parent) == ["new"]
-    with pytest.raises(DirectoryRefused, match="is there already"):
+    with pytest.raises(DirectoryRefused, match="already exists"):
         create_directory(new, fill)

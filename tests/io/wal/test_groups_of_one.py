@@ -32,7 +32,7 @@ def with_damage(log: MemberLog, op: int) -> RamDevice:
 def test_damage_behind_which_the_log_goes_on_is_refused_and_nothing_is_changed():
     device = with_damage(filled(5), 3)
     before = device.copy().content
-    with pytest.raises(AcknowledgedDataLost, match="op 3.*nobody else has it"):
+    with pytest.raises(AcknowledgedDataLost, match="op 3.*no other replica"):
         MemberLog(device)
     assert device.content == before
 

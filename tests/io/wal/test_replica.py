@@ -32,7 +32,7 @@ def test_a_new_member_holds_nothing_and_has_promised_nothing():
 
 
 def test_nobody_opens_what_belongs_to_another_kind_of_engine():
-    with pytest.raises(DirectoryRefused, match="belongs to a lone engine"):
+    with pytest.raises(DirectoryRefused, match="belongs to a standalone engine"):
         MemberLog(filled(1).device)
     with pytest.raises(DirectoryRefused, match="belongs to a member of a group"):
         open_log(member_device())
@@ -42,7 +42,7 @@ def test_a_member_without_a_superblock_does_not_come_back():
     device = MemberLog(member_device()).device
     for copy in range(3):
         device.garble("superblock", copy * COPY_DISTANCE)
-    with pytest.raises(MemberBarred, match="a backup has forgotten what the member promised"):
+    with pytest.raises(MemberBarred, match="a restored backup would lack"):
         MemberLog(device)
     del device.content["superblock"]
     with pytest.raises(MemberBarred, match="replace the replica"):
@@ -64,7 +64,7 @@ def test_a_superblock_from_before_a_boot_bars_its_member():
     old = bytes(device.content["superblock"])
     MemberLog(device).write()
     device.content["superblock"][:] = old
-    with pytest.raises(MemberBarred, match="a backup has forgotten what the member promised"):
+    with pytest.raises(MemberBarred, match="a restored backup would lack"):
         MemberLog(device)
 
 
