@@ -37,12 +37,13 @@ plugins:
           options:
             docstring_style: google
             docstring_section_style: list
-            filters: ["!^_", "!^life$"]  # `Engine.life` is for Fusee's own tests
+            filters: ["!^_"]  # docs/api/ also hides members that only Fusee itself uses
             inherited_members: true
             line_length: 88
             members_order: source
             merge_init_into_class: true
             separate_signature: true
+            show_attribute_values: false
             show_if_no_docstring: true
             show_root_full_path: false
             show_root_heading: true

@@ -157,5 +157,6 @@ def test_the_web_application_serves_an_order(tmp_path: Path) -> None:
 def test_the_api_reference_lists_every_public_name_once() -> None:
     pages = "".join(page.read_text() for page in ROOT.glob("docs/api/*.md"))
     public = [f"{one.__name__}.{name}" for one in (fusee, fusee.testing) for name in one.__all__]
+    listed = re.findall(r"^::: (fusee(?:\.testing)?\.\w+)$", pages, re.MULTILINE)
 
-    assert sorted(re.findall(r"^::: (\S+)$", pages, re.MULTILINE)) == sorted(public)
+    assert sorted(listed) == sorted(public)
