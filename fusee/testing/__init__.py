@@ -1,7 +1,13 @@
-"""A hostile, repeatable world for everything that Fusee writes, and the checkers that watch it.
+"""Test workflows in a deterministic simulator, with virtual time and injected faults.
 
-For tests of your own workflows there are `Simulator`, `Faults`, `Stub`, `across_seeds` and
-`Replayer`; docs/testing.md shows them.
+- `Simulator` runs workflows on the real engine, with a simulated clock, disk and event loop.
+- `Faults` sets how often processes crash, writes fail and runs are evicted from memory.
+- `Stub` replaces a step function and records its calls as `StubCall` objects.
+- `across_seeds` repeats a test with many seeds.
+- `Replayer` checks that changed workflow code can still replay recorded journals.
+
+The sub-packages are internal: `world` is the simulated machine, `checkers` holds the invariant
+checks, and `replay` implements `Replayer`.
 """
 
 from __future__ import annotations
@@ -30,7 +36,7 @@ _HOME_OF = {
 
 
 def __getattr__(name: str) -> Any:
-    """Load a public name when it is first used: the pytest plugin lives here, and must be light."""
+    """Import a public name on first use, so that loading the pytest plugin stays cheap."""
     import importlib
 
     if name not in _HOME_OF:

@@ -1,7 +1,7 @@
-"""Verdicts: errors by which the test's own code says that the test has failed.
+"""Make sure that a failed assertion in test code fails the test.
 
-A stub runs where a step would, and what a step raises is its workflow's to catch. A task that
-nobody awaits keeps its error to itself. Neither may let a test pass.
+A stub runs in place of a step, so the workflow could catch its exception. A task that is never
+awaited does not report its exception. Neither case may let a test pass.
 """
 
 from __future__ import annotations
@@ -20,11 +20,14 @@ if TYPE_CHECKING:
     from fusee.testing.cold_process import Call
 
 _OF_STEPS: Final = (Exception, asyncio.CancelledError, GeneratorExit, SystemExit, PowerLost)
-"""How steps end. What `pytest.fail` raises is none of them, and pytest need not be installed."""
+"""The exceptions that a step can end with.
+
+The exception of `pytest.fail` is not among them, so it is recognized without importing pytest.
+"""
 
 
 def is_verdict(error: BaseException) -> bool:
-    """Whether what a stub raised is about the test, and no failure of a service that it plays."""
+    """Whether a stub's exception is a test failure rather than a simulated service error."""
     if isinstance(error, BaseExceptionGroup):
         group = cast("BaseExceptionGroup[BaseException]", cast("object", error))
         return any(map(is_verdict, group.exceptions))
@@ -32,7 +35,7 @@ def is_verdict(error: BaseException) -> bool:
 
 
 def takes(function: Callable[..., Any], given: Call) -> bool:
-    """Whether a function can be called with these arguments, as far as it says."""
+    """Whether the function's signature accepts these arguments; True if it has no signature."""
     try:
         signature_of(function).bind(*given[0], **given[1])
     except TypeError:
@@ -45,14 +48,14 @@ def takes(function: Callable[..., Any], given: Call) -> bool:
 def with_unheard(
     error: BaseException | None, tasks: Iterable[asyncio.Future[Any]]
 ) -> BaseException | None:
-    """Return what a scenario fails with, given the errors of its tasks that nobody asked for."""
-    failed = [task for task in tasks if getattr(task, "_log_traceback", False)]  # asyncio's own
-    errors = [task.exception() for task in failed]  # A cancelled gather has one, too.
+    """Return the scenario's error, taking into account its failed tasks that were not awaited."""
+    failed = [task for task in tasks if getattr(task, "_log_traceback", False)]  # Set by asyncio.
+    errors = [task.exception() for task in failed]  # A cancelled gather has an exception too.
     unheard = next((one for one in errors if not isinstance(one, asyncio.CancelledError)), None)
     if unheard is None:
         return error
-    if error is None or isinstance(error, Stuck):  # It may wait for what that task was to do.
-        add_note(unheard, "raised in a task of the scenario that nobody awaited")
+    if error is None or isinstance(error, Stuck):  # The scenario may be waiting for that task.
+        add_note(unheard, "raised in a task that the scenario started and never awaited")
         return unheard
-    add_note(error, f"a task of the scenario that nobody awaited had raised {unheard!r}")
+    add_note(error, f"a task that the scenario started and never awaited had raised {unheard!r}")
     return error

@@ -1,7 +1,7 @@
-"""What a scenario holds in place of an engine: calls that survive the death of the process.
+"""The scenario's engine client, whose calls survive a crash of the simulated process.
 
-A caller outside cannot know whether a call whose line broke was carried out. So it asks again,
-as a careful client does, with the same request id or signal id, until somebody answers.
+When the connection breaks, a caller cannot know whether its call was applied. The client therefore
+retries with the same request ID or signal ID until a process replies.
 """
 
 from __future__ import annotations
@@ -37,20 +37,24 @@ T = TypeVar("T")
 
 
 def check_outside(world: World, what: str) -> None:
-    """Raise unless this is the scenario, which is outside of every process."""
+    """Raise an error unless the caller is the scenario, which runs outside all processes."""
     if _get_running_loop() is world.outside:
         return
     if in_workflow_code():
-        refuse(what, "the scenario calls it; a workflow has ctx.external(id) and ctx.step(...)")
+        refuse(
+            what,
+            "only the scenario can call it; a workflow uses ctx.external(id) and ctx.step(...)",
+        )
     if CURRENT.get(None) is not None:
         raise RuntimeError(
-            f"{what} in a step, which runs inside of a process; the scenario calls it"
+            f"{what} was called in a step, which runs inside the simulated process; call it "
+            "from the scenario"
         )
-    raise RuntimeError(f"{what} outside of sim.run(scenario): the scenario calls it")
+    raise RuntimeError(f"{what} was called outside sim.run(scenario); call it from the scenario")
 
 
 class SimEngine(EngineCalls):
-    """The engine of whichever process runs now. Same calls as `fusee.Engine`."""
+    """Offers the calls of `fusee.Engine`, and sends them to the current simulated process."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -98,7 +102,7 @@ class SimEngine(EngineCalls):
 
 
 def _carried_by(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) -> Run[R]:
-    """Return a handle of a run that survives the process that it came from."""
+    """Return a run handle that keeps working after the process that created it has crashed."""
     return Run(
         client,
         run.id,
@@ -110,7 +114,7 @@ def _carried_by(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) ->
 
 
 class SimClient:
-    """Carries requests to whichever process serves. Implements `api.requests.Caller`."""
+    """Sends requests to the current simulated process. Implements `api.requests.Caller`."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -121,7 +125,7 @@ class SimClient:
         return NEWEST_LEVEL
 
     async def call(self, request: Request[T]) -> T:
-        """Carry out a request, again after each death of a process."""
+        """Execute a request, and retry it after each process crash."""
         world = self._world
         asked: object = request
         if isinstance(asked, Result) and asked.timeout_s is not None:
@@ -134,7 +138,7 @@ class SimClient:
         return await self._ask(lambda: cast("Request[T]", asked))
 
     async def _ask(self, request: Callable[[], Request[T]]) -> T:
-        check_outside(self._world, "a call of a run")
+        check_outside(self._world, "a method of a run handle")
         try:
             return await self._world.call(lambda engine: engine.life.client.call(request()))
         except QueryFailed as error:
@@ -144,7 +148,7 @@ class SimClient:
             raise
 
     async def _result_within(self, request: Result, timeout_s: float) -> tuple[int, Closed]:
-        """Wait for a run to end. Each process gets what is left of the timeout."""
+        """Wait for a run to end. After a crash, the next process gets the rest of the timeout."""
         until_us = self._world.now_us + to_us(timeout_s)
 
         def with_time_left() -> Result:
@@ -152,7 +156,7 @@ class SimClient:
 
         try:
             return await self._ask(with_time_left)
-        except TimeoutError:  # Its text names only what was left.
+        except TimeoutError:  # Its message has only the remaining time.
             raise TimeoutError(
                 f"run {request.workflow_id!r} did not end within {timeout_s:g} s; only the wait is "
                 "over, and describe() says where the run is"

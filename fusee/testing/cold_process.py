@@ -1,17 +1,16 @@
-"""Cold processes: each life runs workflows of modules that were imported for it alone.
+"""Give each simulated process fresh copies of the workflow modules (`cold_process=True`).
 
-    outside     the modules of the test        what the scenario and the stubs see
-    life 1      a copy of each module          what its workflows see, in sys.modules too
-    life 2      another copy
+    outside      the test's own modules     seen by the scenario and the stubs
+    process 1    a copy of each module      seen by its workflows, also through sys.modules
+    process 2    another copy
 
-A real process begins with empty globals and caches, so a workflow that keeps something in
-them behaves differently after a crash. In a simulator that reuses the test's modules it would
-not, and the bug would wait for production.
+A real process starts with empty globals and caches, so a workflow that keeps state in them behaves
+differently after a crash. A simulator that reused the test's modules would hide this bug.
 
-Copied are the modules in which the workflows are defined, together: where one imports
-another, it gets that one's copy. Modules that only hold steps or data are shared. While code of
-a life runs, its copies are in `sys.modules`, so names are found as in any process; and what goes
-between it and the test goes as bytes, as it would between two processes.
+The modules that define workflows are copied together: if one imports another, it gets that module's
+copy. Modules that hold only steps or data are shared. While a process runs, its copies are in
+`sys.modules`, so names resolve as usual. Values that pass between the process and the test are
+encoded and decoded, as they would be between two real processes.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ _MISSING: Any = object()
 
 
 class Cold:
-    """Makes the copies of some workflows' modules."""
+    """Imports fresh copies of the modules that define the given workflows."""
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
         self._workflows = list(workflows)
@@ -51,12 +50,12 @@ class Cold:
         self._originals = {name: sys.modules[name] for name in names}
 
     def life(self) -> ColdRegistry:
-        """Import the modules for one life; return its workflows."""
+        """Import the modules for a new process, and return its workflows."""
         modules = Modules(self._originals)
         modules.enter()
         try:
             for name, original in self._originals.items():
-                if name not in sys.modules:  # Another one may have imported it by now.
+                if name not in sys.modules:  # Another of the modules may have imported it.
                     _import_again(name, original)
             modules.adopt()
             copies = [_find(workflow) for workflow in self._workflows]
@@ -66,39 +65,39 @@ class Cold:
 
 
 class _Place(NamedTuple):
-    """What is found under the name of a module: in `sys.modules`, and in its package."""
+    """What a module's name refers to, in `sys.modules` and in the parent package."""
 
     module: ModuleType | None
     in_package: Any
 
 
 class Modules:
-    """The modules of one life; in `sys.modules` between `enter` and `leave`."""
+    """The module copies of one process. They are in `sys.modules` between `enter` and `leave`."""
 
     def __init__(self, originals: dict[str, ModuleType]) -> None:
         self._names = tuple(originals)
         self._others: dict[str, _Place] = {}
         for name, original in originals.items():
-            # A package may hold something else under the name, its workflow for example.
+            # The package may bind the name to something else, such as the module's workflow.
             held = _package_of(name).get(name.rpartition(".")[2], _MISSING)
             self._others[name] = _Place(None, _MISSING if held is original else held)
         self._depth = 0
 
     def enter(self) -> None:
-        """Code of this life begins to run."""
+        """Put this process's modules into `sys.modules`. Calls may be nested."""
         self._depth += 1
         if self._depth == 1:
             self._swap()
 
     def leave(self) -> None:
-        """It has run."""
+        """Undo one `enter`."""
         self._depth -= 1
         if self._depth == 0:
             self._swap()
 
     @contextmanager
     def here(self) -> Generator[None, None, None]:
-        """Let code of this life run meanwhile."""
+        """Use this process's modules for the duration of the block."""
         self.enter()
         try:
             yield
@@ -106,22 +105,22 @@ class Modules:
             self.leave()
 
     def adopt(self) -> None:
-        """Let the packages know the copies, where they knew the originals."""
+        """Bind the copies in the parent packages, wherever the originals were bound."""
         for name in self._names:
             package, child = _package_of(name), name.rpartition(".")[2]
             if child and package.get(child, _MISSING) is _MISSING:
                 package[child] = sys.modules[name]
 
     def inside(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call a function that belongs to this life."""
-        self.enter()  # Not `here`: contextlib assigns to what is raised, which may be frozen.
+        """Call a function with this process's modules in place."""
+        self.enter()  # Not the context manager: it assigns to exceptions, which may be frozen.
         try:
             return function(*args, **kwargs)
         finally:
             self.leave()
 
     def outside(self, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """Call a function that belongs to the test from code of this life."""
+        """Call a function of the test from this process, with the test's modules in place."""
         self._swap()
         try:
             return function(*args, **kwargs)
@@ -140,14 +139,14 @@ class Modules:
 
 
 class ColdRegistry(Registry):
-    """The workflows of one life."""
+    """The workflows of one process, defined by its own module copies."""
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]], modules: Modules) -> None:
         super().__init__(workflows)
         self.modules = modules
 
     def call(self, workflow: Workflow[Any, Any], version: str | None, given: Call) -> Call:
-        """Return the arguments of a start as this life's classes. May raise what `start` does."""
+        """Convert start arguments to this process's classes. Raises the same errors as `start`."""
         copy = self.find(workflow.name, version or workflow.version)
         if copy is None or copy is workflow:
             return given
@@ -155,20 +154,20 @@ class ColdRegistry(Registry):
 
 
 class ColdLoop(HostLoop):
-    """The loop of a life that has modules of its own."""
+    """The event loop of a process that has its own module copies."""
 
     def __init__(self, modules: Modules, *args: Any) -> None:
         super().__init__(*args)
         self.modules = modules
 
     def turn(self) -> None:
-        """Run what is ready, among this life's modules."""
+        """Run the ready callbacks with this process's modules in place."""
         with self.modules.here():
             super().turn()
 
 
 class ColdThreads(SimThreads):
-    """The threads of a life that has modules of its own."""
+    """The thread pool of a process that has its own module copies."""
 
     def __init__(self, modules: Modules, *args: Any) -> None:
         super().__init__(*args)
@@ -181,31 +180,31 @@ class ColdThreads(SimThreads):
         on_done: OnResult,
         on_start: Callable[[], None] | None = None,
     ) -> object:
-        """Do as `SimThreads.submit`, among this life's modules."""
+        """Like `SimThreads.submit`, but with this process's modules in place."""
         return super().submit(lambda: self.modules.inside(function), context, on_done, on_start)
 
 
 def make_loop(registry: Registry, *args: Any) -> HostLoop:
-    """Return the loop of a life with these workflows."""
+    """Return the event loop for a process with these workflows."""
     if isinstance(registry, ColdRegistry):
         return ColdLoop(registry.modules, *args)
     return HostLoop(*args)
 
 
 def make_threads(registry: Registry, *args: Any) -> SimThreads:
-    """Return the threads of a life with these workflows."""
+    """Return the thread pool for a process with these workflows."""
     if isinstance(registry, ColdRegistry):
         return ColdThreads(registry.modules, *args)
     return SimThreads(*args)
 
 
 def among(registry: Registry) -> AbstractContextManager[None]:
-    """Return a context in which the code of a life with these workflows may run."""
+    """Return a context manager that puts the registry's module copies, if any, in place."""
     return registry.modules.here() if isinstance(registry, ColdRegistry) else nullcontext()
 
 
 def as_here(error: BaseException) -> BaseException:
-    """Return an exception as the class that has its name here, if that is another one."""
+    """Convert an exception to the class that has its name in the current modules."""
     cls = type(error)
     here = find_class(name_of_class(cls))
     if here is None or here is cls:
@@ -237,13 +236,14 @@ def _check_importable(workflow: Workflow[Any, Any]) -> None:
         why = f"another workflow has its name in {workflow.__module__}"
     if why:
         raise ValueError(
-            f"Faults(cold_process=True) imports the module of workflow {workflow.name!r} anew for "
-            f"each process, but {why}; define it at the top of a module that can be imported"
+            f"Faults(cold_process=True) imports the module of workflow {workflow.name!r} "
+            f"again for each process, but {why}; define it at the top of a module that can be "
+            "imported"
         )
 
 
 def _find(workflow: Workflow[Any, Any]) -> Workflow[Any, Any]:
-    """Return the workflow that its module, as it is here, holds in the place of this one."""
+    """Return the counterpart of a workflow in the currently installed copy of its module."""
     same = (workflow.name, workflow.version, workflow.fn.__qualname__)
     found: Workflow[Any, Any]
     for found in vars(sys.modules[workflow.__module__]).values():
@@ -253,5 +253,5 @@ def _find(workflow: Workflow[Any, Any]) -> Workflow[Any, Any]:
             return found
     raise ValueError(
         f"module {workflow.__module__} does not define workflow {workflow.name!r} when it is "
-        "imported anew; define it at the top of the module"
+        "imported again; define it at the top of the module"
     )

@@ -1,8 +1,9 @@
-"""`datetime.now()` and `datetime.utcnow()`, seen by whoever watches a world.
+"""Detect calls of `datetime.now()` and `datetime.utcnow()` during a simulation.
 
-They belong to a type that cannot be changed from Python, and another type in its place would be
-seen by all who ask for the class of a value. So they are exchanged in the type's own dictionary,
-which the collector can name. Where that is not to be had, nobody sees who reads the date.
+Python code cannot assign to the `datetime` type, and a replacement type would be visible to all
+code that checks a value's class. The two methods are therefore swapped in the type's own
+dictionary, which is found through the garbage collector. On an interpreter where that is not
+possible, the calls go undetected.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def watched(on_read: Callable[[str, str], None]) -> Generator[None, None, None]:
-    """Tell who reads the date meanwhile: the clock's name, and the file of the code."""
+    """Call `on_read` with the clock's name and the caller's file whenever the date is read."""
     names = _names()
     if names is None:
         yield
@@ -36,7 +37,7 @@ def watched(on_read: Callable[[str, str], None]) -> Generator[None, None, None]:
 
     def utcnow(cls: type[datetime]) -> Any:
         on_read("datetime.utcnow", _caller())
-        return read(cls, UTC).replace(tzinfo=None)  # The real one would warn of this line.
+        return read(cls, UTC).replace(tzinfo=None)  # The real utcnow would warn about this line.
 
     _exchange(names, {"now": classmethod(now), "utcnow": classmethod(utcnow)})
     try:
@@ -50,7 +51,7 @@ def _caller() -> str:
 
 
 def _names() -> dict[str, Any] | None:
-    """Return the dictionary of `datetime` itself, None where it cannot be had or changed."""
+    """Return the writable dictionary of the `datetime` type, or None if it is unavailable."""
     if sys.implementation.name != "cpython" or _modified() is None:
         return None
     for thing in gc.get_referents(datetime.__dict__):
@@ -60,7 +61,7 @@ def _names() -> dict[str, Any] | None:
 
 
 def _modified() -> Any:
-    """Return what tells the interpreter that a type has changed, which remembers its functions."""
+    """Return the C function that invalidates the interpreter's method cache for a type."""
     try:
         import ctypes
 

@@ -1,6 +1,7 @@
-"""What `sim.evict()` does: every open run is replayed, also one that has left memory by itself.
+"""Implements `sim.evict()`: replay every open run, including the parked ones.
 
-An engine replays a parked run only when it has to (RS-8), which may be after the test has ended.
+An engine replays a parked run only when it needs the run (RS-8), which may be after the test has
+ended.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ LOOK_S: Final = 0.001
 
 
 async def replay_all(world: World) -> None:
-    """Replay every open run; in the next process, if this one ends before the parked are back."""
+    """Replay every open run. Start over if the process ends before the parked runs are back."""
     while True:
         process = await world.serving()
         if _works(process):
@@ -36,7 +37,7 @@ def _works(process: Process) -> bool:
 
 
 def _recall_parked(process: Process) -> list[RunState]:
-    """Bring parked runs back as a query would."""
+    """Load the parked runs into memory, as a query would."""
     life = process.engine.life
     table = life.core.table
     copies = [

@@ -1,4 +1,4 @@
-"""What may go wrong in a simulated test, as a user says it."""
+"""`Faults`, the user's description of what may go wrong in a simulation."""
 
 from __future__ import annotations
 
@@ -22,27 +22,38 @@ _SHARE: Final = {
     "before-ack": 0.7,
     "after-ack": 0.3,
 }
-"""How `crash` is spread: each point has this part of it. Writes and iterations are many, most of
-them while a process opens, and would leave nothing of the deaths for what is rarer."""
+"""The crash probability at each point, as a fraction of `Faults.crash`.
+
+Writes and loop iterations are frequent, above all while a process opens. With equal shares they
+would use up all crashes before the rarer points are reached.
+"""
 _SPAN_TURNS: Final = (4, 16_000)
-"""The least and the most turns over which a seed spreads its deaths."""
+"""The smallest and largest number of turns over which a seed spreads its crashes."""
 _BURSTS: Final = (1, 1, 2, 3)
-"""How many deaths are given out at a time: with more than one, a recovery may die too."""
+"""How many crashes are allowed at a time. With more than one, a recovery may crash too."""
 
 
 @dataclass(frozen=True, slots=True)
 class Faults:
-    """Chances between 0 and 1 of what may go wrong; by default nothing does.
+    """The faults that a `Simulator` injects. By default there are none.
 
-    crash: how likely the process dies around a call of a step and around an answer, and a fifth
-    of that around each write; another one follows within a second. flush_fail: how likely a
-    write fails, which stops the engine and ends its process. cold_process: each life imports
-    the modules of the workflows anew, so that nothing they keep in globals or caches outlives a
-    process. evict: how likely a run leaves memory, and comes back by replay, whenever the
-    process is idle and something has happened since. deaths_max: after so many deaths there
-    is peace; they are given out as the runs get on, so that some are left for late steps.
+    Probabilities are numbers from 0 to 1.
 
-    Raises ValueError for a chance that is none.
+    Attributes:
+        crash: How likely the process is to crash around a step call or a reply to a client. Around
+            a disk write the probability is a fifth of this. A new process starts within a second of
+            virtual time.
+        flush_fail: How likely a disk write is to fail. The engine then stops, and a new process
+            starts.
+        cold_process: Import the workflow modules again for each process, so that their globals and
+            caches do not survive a crash.
+        evict: How likely a run is to be removed from memory and replayed. It is drawn whenever the
+            process becomes idle after making progress.
+        deaths_max: The maximum number of injected crashes and write failures. They are spread over
+            the simulation, so that some remain for late steps.
+
+    Raises:
+        ValueError: A value has the wrong type or is out of range.
     """
 
     crash: float = 0.0
@@ -56,23 +67,28 @@ class Faults:
             chance = getattr(self, name)
             is_number = isinstance(chance, int | float) and not isinstance(chance, bool)
             if not is_number or not 0 <= chance <= 1:
-                raise ValueError(f"Faults({name}={chance!r}): a chance between 0 and 1")
+                raise ValueError(
+                    f"Faults({name}={chance!r}): expected a probability between 0 and 1"
+                )
         if type(self.cold_process) is not bool:
-            raise ValueError(f"Faults(cold_process={self.cold_process!r}): True or False")
+            raise ValueError(f"Faults(cold_process={self.cold_process!r}): expected True or False")
         if type(self.deaths_max) is not int or self.deaths_max < 0:
-            raise ValueError(f"Faults(deaths_max={self.deaths_max!r}): 0 or more")
+            raise ValueError(
+                f"Faults(deaths_max={self.deaths_max!r}): expected an integer, 0 or more"
+            )
 
     def plan(self, random: Random) -> PacedPlan:
-        """Return the plan that draws them."""
+        """Return a fault plan that draws these faults from `random`. Used by the simulator."""
         chances = {point: self.crash * share for point, share in _SHARE.items()}
         return PacedPlan(RandomPlan(random, chances, self.flush_fail), self.deaths_max)
 
 
 class PacedPlan:
-    """Gives a plan its deaths little by little: it would spend them all on the first steps.
+    """Raises a plan's crash limit gradually, so that it does not spend it all on the first steps.
 
-    Nobody knows how long a scenario is. So each seed guesses, every order of magnitude as often,
-    and up to its guess gives out as many deaths whenever the number of turns has doubled.
+    The length of a scenario is not known in advance. Each seed guesses it, with every order of
+    magnitude equally likely. Up to that guess, the limit rises by the same amount whenever the
+    number of turns has doubled.
     """
 
     def __init__(self, plan: RandomPlan, deaths_max: int) -> None:
@@ -85,14 +101,14 @@ class PacedPlan:
         self._give_out()
 
     def dies(self, life: int, point: str, passed: int) -> bool:
-        """Draw, if a death is left."""
+        """Draw whether the process crashes here, within the current limit."""
         if point == "append":
             self._turns += 1
             self._give_out()
         return self._plan.dies(life, point, passed)
 
     def fails(self, life: int, passed: int) -> bool:
-        """Draw, if a death is left."""
+        """Draw whether this write fails, within the current limit."""
         return self._plan.fails(life, passed)
 
     def _give_out(self) -> None:

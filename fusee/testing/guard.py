@@ -1,16 +1,15 @@
-"""The guard: code in the simulator that reaches for the real world is stopped and named.
+"""Detect and reject code that uses real sockets, threads, processes, sleeps or clocks.
 
-A socket, a thread, a process, a sleep or a clock is another one in every run of a seed. What
-goes through the event loop is refused there (`fusee.testing.world.host_loop`); the rest is seen
-here:
+These would behave differently each time a seed runs. Calls that go through the event loop are
+rejected there (`fusee.testing.world.host_loop`). This module catches the rest:
 
-- Python's audit events tell of sockets and processes, and from 3.13 on of threads and sleeps,
-  whoever calls; before that, `time.sleep` and `Thread.start` are replaced while a world runs;
-- so are the clocks of the module `time` and those of `datetime` (`datetime_guard.py`), which refuse
-  callers that are neither of the standard library, nor of Fusee, nor of an installed package. A
-  function that was imported by name before (`from time import time`) is not replaced.
+- Python's audit events report sockets and processes, and from 3.13 on also threads and sleeps. For
+  older versions, `time.sleep` and `Thread.start` are replaced during a simulation.
+- The clocks of `time` and `datetime` (`datetime_guard.py`) are replaced too. They reject callers
+  outside the standard library, Fusee and installed packages. A function that was imported by name
+  earlier (`from time import time`) is not replaced.
 
-Only the thread in which the world runs is watched: time limits of tests live in others.
+Only the simulation's own thread is guarded, because test timeouts run in other threads.
 """
 
 from __future__ import annotations
@@ -67,7 +66,11 @@ _INSTALLED = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}"
 
 
 class NotSimulated(RuntimeError):
-    """Code in the simulator reached for the real world: a socket, a thread, a clock."""
+    """Code in the simulator used a real socket, thread, subprocess, sleep or clock.
+
+    The message names the line and says what to use instead. `Simulator.run` fails even if the code
+    catches this error.
+    """
 
 
 def _never() -> bool:
@@ -75,27 +78,29 @@ def _never() -> bool:
 
 
 class Guard:
-    """What one world's code reached for."""
+    """Rejects and records one simulation's attempts to use the real world."""
 
     def __init__(self, is_mute: Callable[[], bool] = _never) -> None:
         self.is_mute = is_mute
-        """Whether code runs that no real process would run: it is stopped, and not blamed."""
+        """Whether a crashed process is being unwound. Its calls are rejected, but not recorded."""
         self.refused: list[NotSimulated] = []
-        """Every refusal, also those that the code swallowed."""
+        """Every rejection, including those that the code caught."""
         self.paused = 0
-        """Above 0 while modules are imported: what they do then is not part of the run."""
+        """Above 0 while modules are imported, which is not part of the simulation."""
         self._thread = 0
 
     @property
     def watches(self) -> bool:
-        """Whether the present code is watched."""
+        """Whether the calling code is guarded."""
         return not self.paused and self._thread == get_ident()
 
     @contextmanager
     def watching(self, interrupt: Callable[[BaseException], None]) -> Generator[None, None, None]:
-        """Watch what runs in this thread meanwhile. `interrupt` hears of a time limit's end."""
+        """Guard this thread during the block. A test timeout's error is passed to `interrupt`."""
         if _guards:
-            raise RuntimeError("a simulator runs within a simulator: let the first one end")
+            raise RuntimeError(
+                "a simulator cannot run inside another simulator: let the first one finish"
+            )
         _install_hook()
         self._thread = get_ident()
         _guards.append(self)
@@ -107,7 +112,7 @@ class Guard:
 
     @contextmanager
     def pause(self) -> Generator[None, None, None]:
-        """Let what runs meanwhile do as it likes."""
+        """Turn the guard off during the block."""
         self.paused += 1
         try:
             yield
@@ -117,7 +122,7 @@ class Guard:
 
 @contextmanager
 def _replaced() -> Generator[None, None, None]:
-    """Put functions that refuse in place of those that no audit event tells of."""
+    """Replace the functions that raise no audit event with guarded ones."""
     real: list[tuple[Any, str, Any]] = [
         (time, name, getattr(time, name)) for name in (*_CLOCKS, *_CALENDARS) if hasattr(time, name)
     ]
@@ -136,7 +141,7 @@ def _replaced() -> Generator[None, None, None]:
 
 @contextmanager
 def _alarm_heard(interrupt: Callable[[BaseException], None]) -> Generator[None, None, None]:
-    """Let a test's time limit end the world, although code in it may catch what is raised."""
+    """Let a test timeout end the simulation, even if simulated code catches its exception."""
     number = getattr(signal, "SIGALRM", None)
     if number is None or current_thread() is not main_thread():
         yield
@@ -162,24 +167,24 @@ def _alarm_heard(interrupt: Callable[[BaseException], None]) -> Generator[None, 
 
 
 _guards: list[Guard] = []
-"""The guard of the world that runs, if one does."""
+"""The guard of the running simulation, if there is one."""
 _hooks: list[Callable[..., None]] = []
 
 
 def not_simulated(what: str) -> NoReturn:
-    """Refuse what the code did, naming the user's line and what to do instead."""
+    """Raise `NotSimulated`, with the user's line and what to do instead."""
     line = user_line()
     where = f" at {line}" if line else ""
     if in_workflow_code():
         text = f"{what} in workflow code{where}; {_instead(what)}, or move it into ctx.step(...)"
     elif CURRENT.get(None) is not None:
         text = (
-            f"{what} in a step{where}; the simulator has no real world: give the step a stub with "
-            "sim.stub(step, function), which may ask sim.now()"
+            f"{what} in a step{where}; this is not available in the simulator: give the step "
+            "a stub with sim.stub(step, function), which may call sim.now()"
         )
     else:
         text = (
-            f"{what} in the simulator{where}; the simulator has no real world: use sim.now() and "
+            f"{what} in the simulator{where}; this is not available there: use sim.now() and "
             "`await sim.advance(...)`, or do it before or after sim.run(...)"
         )
     error = NotSimulated(text)
@@ -193,11 +198,11 @@ def _instead(what: str) -> str:
     if what == "time.sleep()":
         return "use `await ctx.sleep(...)`"
     is_clock = what.startswith(("time.", "datetime."))
-    return "use ctx.now()" if is_clock else "replays would differ in it"
+    return "use ctx.now()" if is_clock else "it would make replays differ, so remove it"
 
 
 def _install_hook() -> None:
-    """Hooks cannot be taken out again; without a world ours returns at once."""
+    """Install the audit hook. It cannot be removed, but does nothing outside a simulation."""
     if not _hooks:
         _hooks.append(_audit)
         sys.addaudithook(_audit)
@@ -211,7 +216,7 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         not_simulated(what)
 
 
-@functools.lru_cache(maxsize=64)  # Every seed asks for the same ones.
+@functools.lru_cache(maxsize=64)  # Every seed needs the same wrappers.
 def _clock(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
     index = _CALENDARS.get(name)
 
@@ -221,12 +226,12 @@ def _clock(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
             _on_read(f"time.{name}", sys._getframe(1).f_code.co_filename)  # pyright: ignore[reportPrivateUsage]
         return real(*args)
 
-    # Like a builtin it must not become a method: log formatters say `converter = time.gmtime`.
+    # Like a builtin, it must not bind as a method: log formatters set `converter = time.gmtime`.
     return staticmethod(clock)
 
 
 def _on_read(clock: str, path: str) -> None:
-    """Code in this file reads a clock."""
+    """Reject a clock read if the code in `path` is the user's."""
     if _guards and _guards[0].watches and not _is_ours(path):
         not_simulated(f"{clock}()")
 
@@ -242,7 +247,7 @@ def _refusing(what: str, real: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _is_ours(path: str) -> bool:
-    """Whether a file is not the user's: the interpreter's, ours, or an installed package's."""
+    """Whether a file belongs to the interpreter, to Fusee or to an installed package."""
     if path.startswith((_STDLIB, _FUSEE, "<frozen")):
         return True
     return any(part in path for part in _INSTALLED)

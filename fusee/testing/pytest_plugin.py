@@ -1,7 +1,6 @@
-"""pytest's options `--fusee-seed` and `--fusee-seeds`.
+"""The pytest plugin that adds the options `--fusee-seed` and `--fusee-seeds`.
 
-Loaded into every session of whoever has Fusee installed, so it imports nothing but the
-options' place.
+pytest loads it wherever Fusee is installed, so it imports only `seed_options`.
 """
 
 from __future__ import annotations
@@ -22,24 +21,24 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--fusee-seed",
         type=_seed,
         metavar="S",
-        help="tests with @across_seeds run this seed only",
+        help="run tests that use @across_seeds with this seed only",
     )
     group.addoption(
         "--fusee-seeds",
         type=_seeds,
         metavar="N",
-        help="tests with @across_seeds run so many seeds, whatever they say themselves",
+        help="run tests that use @across_seeds with N seeds, instead of their own number",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Note what was asked for."""
+    """Store the options for `across_seeds`."""
     seed_options.seed = config.getoption("fusee_seed")
     seed_options.seeds = config.getoption("fusee_seeds")
 
 
 def pytest_unconfigure() -> None:
-    """Forget it."""
+    """Reset the options."""
     seed_options.seed = seed_options.seeds = None
 
 
@@ -53,5 +52,5 @@ def _seeds(text: str) -> int:
 
 def _whole(text: str, least: int) -> int:
     if not text.isdecimal() or int(text) < least:
-        raise argparse.ArgumentTypeError(f"{text!r}: a whole number of at least {least}")
+        raise argparse.ArgumentTypeError(f"{text!r}: expected an integer of at least {least}")
     return int(text)

@@ -1,4 +1,4 @@
-"""What a failed simulation says: what every run waits for, what happened last, the seed."""
+"""The report of a failed simulation: what each run waits for, the last events and the seed."""
 
 from __future__ import annotations
 
@@ -20,22 +20,22 @@ TRACE_LINES = 20
 LOG_LINES = 10
 RUNS_MAX = 20
 DISK_EVENTS = frozenset({"create", "durable", "rename"})
-"""What a test of workflows is not about; there are several for each call of a step."""
+"""Events left out of the report: each step causes several, and they say nothing about workflows."""
 CODE_AT_FAULT = ("nondeterminism", "decode", "damaged-journal")
-"""Why a run is held when its code does not fit its journal."""
+"""The reasons for holding a run that mean its code does not match its journal."""
 
 ENDLESS_HINT = (
-    "  hint: a run that goes on for ever has no result to wait for: let time pass with "
-    '`await sim.advance("1h")`, then look at it\n'
-    "  hint: a step whose function answers at once takes no time; where the real one waits, give "
-    "it a stub that does: `await asyncio.sleep(20)`\n"
-    "  hint: what rightly takes so long needs Simulator(..., events_max=...)"
+    "  hint: a run that never ends has no result to wait for: let time pass with `await "
+    'sim.advance("1h")`, then inspect the run\n  hint: a step function that returns at '
+    "once takes no virtual time; if the real one waits, give it a stub that waits too: "
+    "`await asyncio.sleep(20)`\n  hint: if the scenario really needs more events, raise "
+    "Simulator(..., events_max=...)"
 )
 
 
 def how_to_repeat(world: World) -> str:
-    """Return the seed, and the last lines of what happened and of what was logged."""
-    lines = [f"simulated with seed={world.seed}; the same seed does the same again"]
+    """Return the seed, the last events and the last log lines."""
+    lines = [f"simulated with seed={world.seed}; the same seed reproduces this"]
     trace, log = world.trace.told(TRACE_LINES, DISK_EVENTS), list(world.log)[-LOG_LINES:]
     if trace:
         lines += ["", f"the last {len(trace)} events (virtual time, UTC):", *trace]
@@ -45,9 +45,9 @@ def how_to_repeat(world: World) -> str:
 
 
 def why_given_up(world: World, stuck: Stuck, waits: str) -> str:
-    """Return why nobody waits any longer for a scenario to end, and what to do."""
+    """Explain why the simulator stopped waiting for a scenario, and what to do."""
     if not isinstance(stuck, Endless):
-        return f"the world is stuck: {stuck}; {waits}"
+        return f"the simulation is stuck: {stuck}; {waits}"
     passed = timedelta(seconds=(world.now_us - START_US) // 1_000_000)
     return (
         f"the scenario does not end: it still waits after {world.scheduler.events_run:,} events in "
@@ -59,7 +59,7 @@ def who_waits(world: World) -> str:
     """Return which runs are open and what each of them waits for."""
     process = world.process
     if process is None:
-        return "no process runs"
+        return "no process is running"
     if process.refusal is not None:
         return f"process {process.number} could not open its directory: {process.refusal}"
     if not process.is_open:
@@ -75,7 +75,7 @@ def who_waits(world: World) -> str:
 
 
 def held_runs(process: Process | None) -> list[str]:
-    """Return a line for each run whose code does not fit its journal."""
+    """Return one line for each run whose code does not match its journal."""
     if process is None or not process.has_opened:
         return []
     return [
@@ -87,7 +87,7 @@ def held_runs(process: Process | None) -> list[str]:
 
 def _open_runs(process: Process) -> list[RunState]:
     table = process.engine.life.core.table
-    runs = table.all() if process.is_open else table.in_memory()  # Its store is closed then.
+    runs = table.all() if process.is_open else table.in_memory()  # A closed store is unreadable.
     return [run for run in runs if isinstance(run, RunState) and run.is_open]
 
 
@@ -97,7 +97,7 @@ def _waits_for(run: RunState) -> str:
     if info.held is not None:
         return f"{head} is held ({info.held}): {info.held_text}"
     if not info.pending:
-        return f"{head} waits for nothing that the engine knows of"
+        return f"{head} has no pending operation"
     return f"{head} waits for {', '.join(map(_operation, info.pending))}"
 
 

@@ -1,9 +1,9 @@
-"""What was asked for on pytest's command line. Set by the plugin, read by `across_seeds`."""
+"""The seed options of pytest's command line. The plugin sets them; `across_seeds` reads them."""
 
 from __future__ import annotations
 
 seed: int | None = None
-"""Only this seed."""
+"""Run only this seed."""
 
 seeds: int | None = None
-"""So many seeds, whatever the test says."""
+"""Run this many seeds, instead of the test's own number."""

@@ -1,12 +1,4 @@
-"""`across_seeds`: one test, many seeds.
-
-    @across_seeds(500)
-    def test_never_two_amounts_for_one_key(seed: int) -> None: ...
-
-The seeds follow from the test's name: the same in every process and on every machine, and others
-for every other test. The first one that fails ends the test and is named, with the command that
-runs it alone.
-"""
+"""`across_seeds`, which repeats one test with many seeds."""
 
 from __future__ import annotations
 
@@ -25,17 +17,34 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 _SEED_BITS = 32
-"""Short enough to be typed."""
+"""Keeps seeds short enough to type."""
 
 
 def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Run a test with so many seeds; it takes `seed: int`, and fixtures beside it if it likes.
+    """Return a decorator that runs a test once for each of several seeds.
 
-    pytest's `--fusee-seeds N` overrides the number, `--fusee-seed S` runs the seed S alone.
-    Fixtures are made once for all seeds.
+    ```python
+    @across_seeds(500)
+    def test_charges_once(seed: int) -> None: ...
+    ```
+
+    The test is a plain function with a parameter `seed`. It may also take pytest fixtures, which
+    are created once for all seeds. The seeds are derived from the test's name, so they are the same
+    on every machine. The first failing seed ends the test, and the error shows the command that
+    runs only this seed.
+
+    The pytest option `--fusee-seeds N` overrides the number of seeds, and `--fusee-seed S` runs
+    only the seed S.
+
+    Args:
+        seeds: How many seeds to run.
+
+    Raises:
+        ValueError: `seeds` is not an integer of at least 1.
+        TypeError: The decorated test is async or has no `seed` parameter.
     """
     if type(seeds) is not int or seeds < 1:
-        raise ValueError(f"across_seeds({seeds!r}): a whole number of at least 1")
+        raise ValueError(f"across_seeds({seeds!r}): expected an integer of at least 1")
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
         signature = signature_of(test)
@@ -45,7 +54,7 @@ def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., No
                 "sim.run(scenario), and the scenario is async"
             )
         if "seed" not in signature.parameters:
-            raise TypeError(f"{test.__name__} takes no `seed`; across_seeds gives it one")
+            raise TypeError(f"{test.__name__} has no `seed` parameter; add one for across_seeds")
 
         @functools.wraps(test)
         def run(*args: Any, **kwargs: Any) -> None:
@@ -54,12 +63,12 @@ def across_seeds(seeds: int) -> Callable[[Callable[..., None]], Callable[..., No
             for index, seed in enumerate(given, start=1):
                 try:
                     test(*args, seed=seed, **kwargs)
-                except BaseException as error:  # What `pytest.fail` raises is no Exception.
+                except BaseException as error:  # `pytest.fail` raises a BaseException.
                     add_note(error, _how_to_repeat(test, seed, index, len(given)))
                     raise
 
         others = [p for name, p in signature.parameters.items() if name != "seed"]
-        # pytest reads the fixtures from here; a seed is none.
+        # pytest finds fixtures in the signature, and `seed` is not a fixture.
         run.__signature__ = signature.replace(parameters=others)  # type: ignore[attr-defined]
         return run
 
@@ -73,9 +82,9 @@ def seeds_of(test: Callable[..., object], count: int) -> list[int]:
 
 
 def _how_to_repeat(test: Callable[..., object], seed: int, index: int, count: int) -> str:
-    # "tests/test_shop.py::test_checkout (call)", while pytest runs it.
+    # While pytest runs a test, this is "tests/test_shop.py::test_checkout (call)".
     place = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0]
     which = f"{test.__name__} fails with seed {seed} ({index} of {count})"
     if not place:
         return which
-    return f"{which}; this one alone:\n    pytest '{place}' --fusee-seed {seed}"
+    return f"{which}; to run only this seed:\n    pytest '{place}' --fusee-seed {seed}"

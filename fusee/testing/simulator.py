@@ -1,12 +1,4 @@
-"""`Simulator`: a user's own workflows in a hostile world, from one seed.
-
-    sim = Simulator([checkout], seed=7, faults=Faults(crash=0.2))
-    pay = sim.stub(charge, lambda quote: "ch_1")
-    sim.run(scenario)
-
-The scenario is a coroutine outside of the process: it starts runs, sends signals, lets time
-pass and may kill the process. Time costs nothing, and the same seed does the same again.
-"""
+"""`Simulator`, which runs a user's workflows under injected faults, reproducibly from a seed."""
 
 from __future__ import annotations
 
@@ -47,13 +39,13 @@ if TYPE_CHECKING:
     from fusee.testing.world.process import Process
 
 REST_S = 1.0
-"""How long the last process may go on when the scenario has ended: some thousand steps."""
+"""How long the last process may keep working after the scenario ends: a few thousand steps."""
 PARK_AFTER_AGE = 1 / 16
-"""A run is parked if it sleeps for this part of the world's age, or twice that."""
+"""A run is parked once it has slept for one to two times this fraction of the simulation's age."""
 EVICTED_TURNS = 50
-"""Runs with more turns are evicted less often, so that no more than these are replayed."""
+"""Longer runs are evicted less often, so that on average at most this many turns are replayed."""
 SIZES = SegmentSizes(SMALL.first_bytes, FRAME_BYTES_MAX + MIB)
-"""Most scenarios need the first segment only. Any frame fits the others, as on a real disk."""
+"""Most scenarios need only the first segment. Later ones fit any frame, as on a real disk."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -61,14 +53,29 @@ Scenario = Callable[["Simulator"], Coroutine[Any, Any, R]]
 
 
 class Simulator:
-    """One simulated machine, on which an application with these workflows runs.
+    """Runs workflows on the real engine, on one simulated machine with virtual time.
 
-    Every process on it is killed, restarted and lied to as `faults` says. All of that follows
-    from `seed`: the same seed, the same workflows and the same scenario are the same run.
-    `events_max` is how much may happen before a scenario that still waits is given up: 10 to 20
-    events are a step.
+    ```python
+    sim = Simulator([checkout], seed=7, faults=Faults(crash=0.2))
+    pay = sim.stub(charge, lambda quote: "ch_1")
+    sim.run(scenario)
+    ```
 
-    Raises TypeError and ValueError for what is no workflow, seed or `Faults`.
+    A scenario is an async function that runs outside the simulated process. It starts runs, sends
+    signals, advances time and may kill the process. Virtual time jumps to the next event, so a
+    month passes at once. The same seed, workflows and scenario always give the same execution.
+
+    Args:
+        workflows: The workflows to register.
+        seed: Determines every random choice, including when faults occur.
+        faults: The faults to inject. By default there are none.
+        events_max: How many events may occur before an unfinished scenario fails. A step takes 10
+            to 20 events.
+
+    Raises:
+        TypeError: An argument has the wrong type.
+        ValueError: `seed` is negative, `events_max` is not a positive integer, or
+            `Faults(cold_process=True)` cannot import a workflow again.
     """
 
     def __init__(
@@ -98,15 +105,18 @@ class Simulator:
         )
         self.world.function_of = self._calls.function_of
         self.engine = SimEngine(self.world)
-        """What the scenario calls; it survives every process."""
+        """The scenario's engine, with the calls of `fusee.Engine`.
+
+        They are retried after a crash.
+        """
 
     @property
     def calls(self) -> list[StubCall]:
-        """Every call of a step that arrived in any process, whether it has a stub or not."""
+        """Every step call so far, in order, from all processes, with or without a stub."""
         return self._calls.made
 
     def _boot(self) -> Registry:
-        """Return what a new process has registered."""
+        """Return the workflow registry for a new process."""
         if self._cold is None:
             return self._registry
         with self._guard.pause():
@@ -127,24 +137,34 @@ class Simulator:
     def stub(
         self, step: Callable[..., Any], function: Callable[..., Any], *, varies: bool = False
     ) -> Stub:
-        """Let `function` stand in for a step function; return the log of its calls.
+        """Replace a step function for this simulation. Call this before `run`.
 
-        With `varies` it is asked anew at every call; otherwise a key that comes again is
-        given the answer it was given before. `function` is called with the step's arguments,
-        belongs to the test like the scenario, and may ask `sim.now()`; for an async step it
-        may be async. Raises ValueError for a step that no workflow of this simulator refers to.
+        Args:
+            step: The step function that the workflows call.
+            function: The replacement, called with the step's arguments. Like the scenario, it is
+                part of the test and may call `sim.now()`. It may be async if the step is.
+            varies: If True, `function` is called every time. Otherwise a call that repeats an
+                idempotency key gets the earlier result, as from an idempotent service.
+
+        Returns:
+            The stub, which records its calls.
+
+        Raises:
+            ValueError: No workflow of this simulator refers to the step, or it already has a stub.
+            TypeError: `step` or `function` is not a function, or only `function` is async.
+            RuntimeError: `run` has already been called.
         """
         if self._was_run:
-            raise RuntimeError("sim.stub(...) comes before sim.run(...)")
+            raise RuntimeError("call sim.stub(...) before sim.run(...)")
         if isinstance(step, Workflow) or not callable(step):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(f"sim.stub takes the function of a step, not {step!r}")
         if not callable(function):
             raise TypeError(f"the stub of {step!r} must be a function, not {function!r}")
         spec = spec_of(step)
         if place_of(spec) in self._calls.stubs:
-            raise ValueError(f"a step named {spec.name!r} has a stub already")
+            raise ValueError(f"a step named {spec.name!r} already has a stub")
         if not spec.is_async and inspect.iscoroutinefunction(function):
-            raise TypeError(f"step {spec.name!r} is not async, so its stub cannot be")
+            raise TypeError(f"step {spec.name!r} is not async, so its stub cannot be async")
         check_known(spec, self._registry)
         stub = self._calls.stubs[place_of(spec)] = Stub(spec, function, varies=varies)
         return stub
@@ -152,40 +172,60 @@ class Simulator:
     # ------------------------------------------------------------ for the scenario
 
     def now(self) -> datetime:
-        """Return the world's time, in UTC."""
+        """Return the current virtual time, in UTC."""
         return _EPOCH + timedelta(microseconds=self.world.now_us)
 
     async def advance(self, duration: Duration) -> None:
-        """Let time pass, and with it everything that is due: "9m", a timedelta, seconds."""
+        """Advance virtual time, running everything that becomes due.
+
+        Args:
+            duration: A string such as `"9m"`, a `timedelta`, or a number of seconds.
+
+        Raises:
+            ValueError: The duration is negative or cannot be parsed.
+            TypeError: The duration has another type.
+        """
         check_outside(self.world, "sim.advance(...)")
         try:
             time_us = to_us(duration)
         except (TypeError, ValueError) as error:
             raise type(error)(f"sim.advance({duration!r}): {error}") from None
         if _is_negative(duration):
-            raise ValueError(f"sim.advance({duration!r}): time does not go back")
+            raise ValueError(f"sim.advance({duration!r}): the duration must not be negative")
         await self.world.sleep(time_us / 1e6)
 
     async def crash(self) -> None:
-        """Kill the process at this instant; return when another one serves."""
+        """Kill the process now, and wait until a new one has recovered and accepts calls."""
         check_outside(self.world, "sim.crash()")
         self.world.crash()
         await self.world.serving()
 
     async def evict(self) -> None:
-        """Take every run out of memory; each comes back by replay, also those that were parked."""
+        """Remove every open run from memory and replay it, including the parked runs."""
         check_outside(self.world, "sim.evict()")
         await replay_all(self.world)
 
     # ------------------------------------------------------------ running
 
     def run(self, scenario: Scenario[R]) -> R:
-        """Run a scenario to its end and return what it returns; then close the process in order.
+        """Run a scenario to its end, then close the engine. A simulator can run only once.
 
-        When the scenario has ended nothing goes wrong any more, and what is left must come to
-        rest. Raises what the scenario raises, and AssertionError when Fusee broke a promise,
-        when code reached for the real world, or when nothing moves any more; each says the
-        seed that shows it again.
+        After the scenario has ended, no more faults are injected, and the remaining work gets a
+        second of virtual time to finish. An exception of the scenario propagates, with a note that
+        gives the seed and the last events.
+
+        Args:
+            scenario: An async function that takes this simulator as its only argument.
+
+        Returns:
+            The scenario's return value.
+
+        Raises:
+            AssertionError: The scenario cannot finish, workflow code does not match its journal, a
+                step was called with two inputs for one key, code used something that is not
+                simulated, or Fusee itself failed. The message gives the seed.
+            TypeError: `scenario` is not an async function.
+            RuntimeError: `run` has already been called.
         """
         if not _is_async(scenario):
             if inspect.iscoroutine(scenario):
@@ -195,14 +235,14 @@ class Simulator:
                 f"itself; not {scenario!r}"
             )
         if self._was_run:
-            raise RuntimeError("sim.run(...) was called before; make another Simulator")
+            raise RuntimeError("sim.run(...) can be called only once; create another Simulator")
         self._was_run = True
         try:
             with self._guard.watching(self.world.scheduler.interrupt):
                 result, end = self._lived(scenario)
         finally:
             if self._cold is not None:
-                forget_codecs()  # Of the classes of all lives, which nobody else will let go.
+                forget_codecs()  # The codec cache would keep every process's classes alive.
         self._check(end.held, end.repeat)
         if isinstance(end.error, Stuck):
             why = report.why_given_up(self.world, end.error, end.waits)
@@ -213,7 +253,7 @@ class Simulator:
         return cast("R", result)
 
     def _lived(self, scenario: Scenario[R]) -> tuple[R | None, _End]:
-        """Run a scenario and take the world apart, while the guard watches whatever unwinds."""
+        """Run a scenario and tear the simulation down. The guard stays on while code unwinds."""
         world = self.world
         result: R | None = None
         error: BaseException | None = None
@@ -226,8 +266,8 @@ class Simulator:
             world.run(self._rest())
             world.shut()
         except BaseException as raised:
-            error = raised  # Not handled here: runs that unwind would clear its traceback.
-        if error is not None and not isinstance(error, Exception):  # `pytest.fail`, a time limit.
+            error = raised  # Handled below, because unwinding runs here would clear its traceback.
+        if error is not None and not isinstance(error, Exception):  # `pytest.fail`, or a timeout.
             add_note(error, report.how_to_repeat(world))
             world.abandon()
             raise error
@@ -237,11 +277,11 @@ class Simulator:
             waits = report.who_waits(world)
             world.abandon()
             if not isinstance(error, Stuck):
-                held = []  # What the scenario raises comes first: it may be about them.
+                held = []  # The scenario's own error comes first: it may be about the held runs.
         return result, _End(with_unheard(error, tasks), held, waits, repeat)
 
     async def _rest(self) -> None:
-        """Wait until a process has nothing to do; one that always has something closes at work."""
+        """Wait until a process has no work left. One that stays busy is closed while it works."""
         while True:
             process = await self.world.serving()
             with suppress(TimeoutError):
@@ -251,7 +291,7 @@ class Simulator:
             return
 
     def _check(self, held: list[str], repeat: str) -> None:
-        """Raise AssertionError for what must never happen, whatever the scenario says."""
+        """Raise AssertionError for the failures that the scenario cannot suppress."""
         if self._guard.refused:
             first = self._guard.refused[0]
             raise AssertionError(f"NotSimulated: {first}\n\n{repeat}") from first
@@ -267,39 +307,40 @@ class Simulator:
 
 @dataclass(frozen=True, slots=True)
 class _End:
-    """How a scenario ended, and what the world looked like then."""
+    """How a scenario ended, and the state of the simulation at that moment."""
 
     error: BaseException | None
     held: list[str]
-    """Runs whose code does not fit their journals."""
+    """Runs whose code does not match their journals."""
     waits: str
     repeat: str
 
 
 class _Idle(Watcher):
-    """What happens whenever a process is idle: runs leave memory, and somebody may wait for it.
+    """Evicts runs when a process is idle, and wakes callers that wait for it to be idle.
 
-    When one ends it is asked for the runs that it held: the next may happen to fit the journal.
+    When a process ends, this class records its held runs, because the next process may happen to
+    match the journal.
 
-    Months of a run that polls are some ten thousand turns, and to replay them all after each sleep
-    would take hours. So the older the world, the longer a run has to sleep before it is parked; and
-    the longer a run, the less often it is evicted.
+    A run that polls for months has some ten thousand turns, and replaying them after each sleep
+    would take hours. So the older the simulation, the longer a run must sleep before it is parked,
+    and the longer a run's journal, the less often the run is evicted.
     """
 
     def __init__(self, chance: float, seed: int) -> None:
         self.held: list[str] = []
-        """A line for each run that the first process to hold any has held."""
+        """One line for each held run, from the first process that had any."""
         self._chance = chance
         self._random = stream(seed, "evict")
         self._looked_at = -1
         self._waiting: list[tuple[Process, asyncio.Future[bool]]] = []
 
     def heal(self) -> None:
-        """Leave runs in memory from here on."""
+        """Stop evicting runs."""
         self._chance = 0.0
 
     async def rest_of(self, process: Process) -> bool:
-        """Wait until a process is at rest; False when it has ended."""
+        """Wait until a process has no work left. Return False if it ends first."""
         future: asyncio.Future[bool] = process.world.outside.create_future()
         self._waiting.append((process, future))
         return await future
@@ -315,7 +356,7 @@ class _Idle(Watcher):
             )
         appended = life.assembly.node.appended
         if self._chance and appended != self._looked_at:
-            # A replay appends nothing: what has just come back stays until something happens.
+            # A replay appends nothing, so a replayed run stays in memory until there is progress.
             self._looked_at = appended
             for _ in range(process.evict(self._chosen)):
                 process.world.marks.hit("fault:evict")
@@ -333,7 +374,7 @@ class _Idle(Watcher):
         for who, future in waiting:
             if who is not process:
                 self._waiting.append((who, future))
-            elif not future.done():  # Nobody waits for it any more.
+            elif not future.done():  # The waiter may have been cancelled.
                 future.set_result(is_at_rest)
 
 
@@ -350,22 +391,22 @@ def _is_negative(duration: Duration) -> bool:
 
 def _check_seed(seed: int) -> int:
     if type(seed) is not int:
-        raise TypeError(f"seed={seed!r}: a whole number")
+        raise TypeError(f"seed={seed!r}: expected an integer")
     if seed < 0:
-        raise ValueError(f"seed={seed!r}: 0 or more")
+        raise ValueError(f"seed={seed!r}: expected 0 or more")
     return seed
 
 
 def _check_events(events_max: int) -> int:
     if type(events_max) is not int or events_max < 1:
-        raise ValueError(f"events_max={events_max!r}: a whole number of at least 1")
+        raise ValueError(f"events_max={events_max!r}: expected an integer of at least 1")
     return events_max
 
 
 def _check_faults(faults: Faults | None) -> Faults:
     given: Any = faults
     if not isinstance(given, Faults | None):
-        raise TypeError(f"faults={given!r}: a fusee.testing.Faults(...)")
+        raise TypeError(f"faults={given!r}: expected fusee.testing.Faults(...)")
     return given or Faults()
 
 

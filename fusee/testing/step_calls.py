@@ -1,12 +1,12 @@
-"""What every call of a step passes in a simulated process, whoever answers it.
+"""Intercept every step call in a simulated process, with or without a stub.
 
-    before-call    the process may die here
-                   the call is logged, and what its key came with is compared
-                   a stub answers, or the step's own function
-    after-call     the answer is there, and nobody was told; the process may die here
+    before-call    the process may crash here
+                   the call is recorded, and its input is compared with the key's first input
+                   the stub or the step's own function runs
+    after-call     the result exists, but the engine does not have it; the process may crash here
 
-The log is kept outside of all processes, as a real service keeps it. A call of a dead process
-does not arrive: it is not logged, and nothing comes of it.
+Calls are recorded outside all processes, as a real service would record them. A call from a crashed
+process is not recorded and has no effect.
 """
 
 from __future__ import annotations
@@ -36,40 +36,41 @@ if TYPE_CHECKING:
     from fusee.testing.world.process import Process
 
 HINT: Final = (
-    "  hint: after a crash the code called the step again, with a value that no journal holds, "
-    "such as one of a global, random or datetime.now(); take it from a step, or from ctx"
+    "  hint: after a crash the workflow called the step again with a value that is not in "
+    "its journal, for example from a global, random or datetime.now(); get the value from a "
+    "step or from ctx"
 )
-"""What it is when the engine is not at fault."""
+"""The usual cause of two inputs for one key, when the engine is not at fault."""
 
 
 class KeyInputs:
-    """What each key came with, over all lives. The promise: with one input."""
+    """Checks that each idempotency key is used with only one input, across all processes."""
 
     def __init__(self) -> None:
         self.broken: list[str] = []
-        """Keys that came with two."""
+        """One message for each call whose key was used with another input before."""
         self._first: dict[str, tuple[str, bytes]] = {}
 
     def note(self, key: str, step: str, payload: bytes) -> None:
-        """A call has arrived."""
+        """Record a call, and compare its input with the first input of its key."""
         first = self._first.setdefault(key, (step, payload))
         if first != (step, payload):
             was, now = (f"{name}({text_of(data)})" for name, data in (first, (step, payload)))
-            self.broken.append(f"key {key} came with two inputs: {was} and {now}\n{HINT}")
+            self.broken.append(f"key {key} was called with two inputs: {was} and {now}\n{HINT}")
 
 
 class Calls:
-    """The calls of all steps in all lives."""
+    """Records the step calls of all processes, and routes them to stubs."""
 
     def __init__(self) -> None:
         self.made: list[StubCall] = []
-        """Every call that arrived, in order."""
+        """Every recorded call, in order."""
         self.inputs = KeyInputs()
         self.stubs: dict[str, Stub] = {}
-        """By the place of the step."""
+        """Stubs by `place_of` of their step."""
 
     def function_of(self, process: Process, spec: StepSpec) -> Callable[..., Any]:
-        """Return what a process calls for a step."""
+        """Return the function that a process calls in place of a step function."""
         passing = self._pass_async if spec.is_async else self._pass
         return partial(passing, process, spec)
 
@@ -81,7 +82,7 @@ class Calls:
             arrived = self._arrive(process, spec, args, kwargs)
             return await arrived.rest(arrived.ask())
         except PowerLost:
-            # Nobody is there to take it for the step's failure; the process is buried soon.
+            # The crash is not a failure of the step. Wait until the process is torn down.
             return await loop.create_future()
 
     def _pass(self, process: Process, spec: StepSpec, /, *args: Any, **kwargs: Any) -> Any:
@@ -96,7 +97,7 @@ class Calls:
         stub = self.stubs.get(place_of(spec))
         arrived = _Arrived(process, stub, args, kwargs)
         step, call, world = arrived.step, arrived.call, process.world
-        if not step.op.read_only:  # Those may be asked again with another input.
+        if not step.op.read_only:  # A read-only step may be called again with another input.
             given = step.op.given
             self.inputs.note(step.key, spec.name, arrived.payload if given is None else given)
         world.trace.add(world.now_us, "call", step.key, spec.name, text_of(arrived.payload)[:80])
@@ -107,7 +108,7 @@ class Calls:
 
 
 class _Arrived:
-    """A call that has arrived: its input, as the test's classes and as the caller's."""
+    """One step call in progress, with its input in the test's and in the process's classes."""
 
     def __init__(
         self, process: Process, stub: Stub | None, args: tuple[Any, ...], kwargs: dict[str, Any]
@@ -131,7 +132,7 @@ class _Arrived:
         self.call = StubCall(step.key, theirs.name, args, kwargs, step.attempt, process.number)
 
     def ask(self) -> Any:
-        """Ask the stub, or the step's own function; what it returns may have to be awaited."""
+        """Call the stub or the step's own function. The result may be awaitable."""
         try:
             if self._stub is None:
                 return self._theirs.fn(*self._args, **self._kwargs)
@@ -141,7 +142,7 @@ class _Arrived:
             raise
 
     async def rest(self, answer: Any) -> Any:
-        """Await what the function has returned, if it is to be awaited."""
+        """Await the function's result if it is awaitable, then record it."""
         if inspect.isawaitable(answer):
             try:
                 answer = await answer
@@ -151,7 +152,7 @@ class _Arrived:
         return self.answered(answer)
 
     def answered(self, answer: Any) -> Any:
-        """Log an answer; return it as the caller's classes."""
+        """Record a result, and return it converted to the process's classes."""
         if self._stub is None:
             self._log(as_now(self._as_here(answer)))
         else:
@@ -163,12 +164,12 @@ class _Arrived:
         return self._theirs.result.decode(self._ours.result.encode(answer))
 
     def _raised(self, error: BaseException) -> None:
-        """Log what was raised, as the test's class; raise it as the caller's, if that differs."""
+        """Record an exception as the test's class, and raise it as the process's if they differ."""
         stub, call = self._stub, self.call
         if stub is not None and self.process.is_alive and stub.fails_test(error, self._given):
             add_note(error, f"raised by the stub of {call.step!r}, called with key {call.key}")
             self.process.world.scheduler.interrupt(error)
-            raise PowerLost from None  # The world ends here; no workflow is to hear why.
+            raise PowerLost from None  # End the simulation; the workflow must not see the error.
         if not isinstance(error, Exception):
             return
         own = stub is None
@@ -183,22 +184,22 @@ class _Arrived:
         object.__setattr__(self.call, "answer", answer)
 
     def _as_here(self, answer: Any) -> Any:
-        """Return what the step's own function returned as the test's classes."""
+        """Convert the result of the step's own function to the test's classes."""
         if not self._is_foreign:
             return answer
         try:
             return self._ours.result.decode(self._theirs.result.encode(answer))
         except PayloadError:
-            return answer  # The engine is about to say so.
+            return answer  # The engine will report this error.
 
 
 class _Rest:
-    """What a synchronous function returned, to be awaited: its answer comes after that."""
+    """Wraps an awaitable that a synchronous function returned, to record its result."""
 
     def __init__(self, arrived: _Arrived, answer: Awaitable[Any]) -> None:
         self._arrived = arrived
         self._answer = answer
-        # The process may die before its loop hears of what was returned.
+        # The process may crash before its loop awaits the result.
         arrived.process.loose[self] = self.close
 
     def __await__(self) -> Generator[Any, Any, Any]:
@@ -213,7 +214,7 @@ class _Rest:
             return await loop.create_future()  # As in `Calls`.
 
     def close(self) -> None:
-        """Let it be: nobody will await it."""
+        """Close the awaitable, which will never be awaited."""
         self._arrived.process.loose.pop(self, None)
         close: Any = getattr(self._answer, "close", None)
         if close is not None:
@@ -221,13 +222,13 @@ class _Rest:
 
 
 def _ours(theirs: StepSpec, modules: Modules | None) -> StepSpec:
-    """Return the step as the test knows it, whose process may have a copy of its own."""
+    """Return the test's version of a step. The process may have its own copy."""
     found = None if modules is None else modules.outside(_same_here, theirs.fn)
     return theirs if found is None else spec_of(found)
 
 
 def _same_here(function: Any) -> Any:
-    """Return what has a function's place in its module as it is now, None if nothing has."""
+    """Return the function of the same name in the currently installed module, or None."""
     found: Any = sys.modules.get(getattr(function, "__module__", None) or "")
     for name in (getattr(function, "__qualname__", None) or "<unknown>").split("."):
         found = getattr(found, name, None)

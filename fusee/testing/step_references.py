@@ -1,10 +1,10 @@
-"""Which steps the code of some workflows refers to: a stub for another one would never be asked.
+"""Check that workflows refer to a step, because a stub for any other step would never be called.
 
-Nobody lists the steps of a workflow; its code calls them. So its code is read: the names in it,
-what they stand for, and the same again of every function, object and container found there. A step
-counts as known as soon as it is found, or its name is seen and stands for no namesake of another
-module. Code that finds functions by names that it makes up, or that refers to very much, can call
-anything; then every step is known.
+Steps are not registered; workflow code just calls them. So this module inspects the code: the names
+in it, the objects they refer to, and recursively every function, object and container found there.
+A step counts as known when it is found, or when its name appears and does not refer to a function
+of the same name in another module. If the code looks up functions dynamically, or refers to too
+many objects, every step counts as known.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ DYNAMIC: Final = frozenset(
         "vars",
     }
 )
-"""Names in code that may find any function."""
+"""Builtins and attributes with which code can look up any function."""
 _HOLDERS: Final = ("builtins", "functools", "collections", "types")
-"""Where the classes of the standard library are that only hold what is the user's."""
+"""Standard library modules whose containers may hold the user's functions."""
 _INSTALLED: Final = ("/site-packages/", "/dist-packages/", "\\site-packages\\")
 
 
@@ -57,21 +57,21 @@ def check_known(spec: StepSpec, workflows: Iterable[Workflow[Any, Any]]) -> None
     told = [*close, *(word for word in found if word not in close)][:NAMED_MAX]
     names = ", ".join(repr(found[word]) for word in told) or "none"
     raise ValueError(
-        f"no workflow of this simulator refers to step {spec.name!r}, so nothing would ever call "
-        f"its stub; the functions that they refer to: {names}"
+        f"no workflow of this simulator refers to step {spec.name!r}, so its stub would never "
+        f"be called; the workflows refer to these functions: {names}"
     )
 
 
 class _Look:
-    """A search for one step."""
+    """Searches the objects that workflows refer to for one step."""
 
     def __init__(self, spec: StepSpec) -> None:
         self.functions: set[str] = set()
-        """Names of the functions that were found where something calls a step."""
+        """Names of the functions found in code that calls a step."""
         self.namesakes: set[str] = set()
         """Functions of other modules that have the step's name."""
         fn: Any = spec.fn
-        while hasattr(fn, "func"):  # Of a partial.
+        while hasattr(fn, "func"):  # Unwrap partials.
             fn = fn.func
         self._step = getattr(fn, "__func__", fn)
         self._qualname = name_of(fn)
@@ -85,7 +85,7 @@ class _Look:
             thing = todo.popleft()
             if id(thing) in seen or self._is_foreign(thing):
                 continue
-            seen[id(thing)] = thing  # Kept, or its place might be taken by another object.
+            seen[id(thing)] = thing  # Keep it alive, or another object could reuse its id.
             if self._is_it(thing) or len(seen) > LOOKED_AT_MAX:
                 return True
             if isinstance(thing, FunctionType):
@@ -116,7 +116,7 @@ class _Look:
         return isinstance(thing, FunctionType | type) and thing.__qualname__ == self._qualname
 
     def _is_foreign(self, thing: Any) -> bool:
-        """Whether no step of a user can be in there, or it is no place to look for one."""
+        """Whether the search skips an object, because it cannot hold a user's step."""
         if isinstance(thing, ModuleType | CodeType | str | bytes | int | float | None):
             return True
         owner = thing if isinstance(thing, FunctionType | type) else type(thing)
@@ -145,7 +145,7 @@ def _is_function(thing: Any) -> bool:
 
 
 def _codes(code: CodeType) -> Iterator[CodeType]:
-    """Return a code and those of the functions defined in it."""
+    """Yield a code object and those of the functions nested in it."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
@@ -157,7 +157,7 @@ def _strings(code: CodeType) -> Iterator[str]:
 
 
 def _named(words: set[str], names: dict[str, Any]) -> Iterator[Any]:
-    """Return what words of a code stand for: its module's names, and names of modules in it."""
+    """Yield the values of these names in the globals, and in the modules that they refer to."""
     modules: list[ModuleType] = []
     for word in sorted(words):
         value = names.get(word, sys.modules.get(word))
@@ -180,7 +180,7 @@ def _named(words: set[str], names: dict[str, Any]) -> Iterator[Any]:
 
 
 def _held_by(function: FunctionType) -> Iterator[Any]:
-    """Return what a function holds beside its code: its closure, defaults and attributes."""
+    """Yield a function's closure cells, defaults and attributes."""
     yield from function.__closure__ or ()
     yield from function.__defaults__ or ()
     yield from (function.__kwdefaults__ or {}).values()

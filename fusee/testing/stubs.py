@@ -1,8 +1,8 @@
-"""Stubs: functions that stand in for step functions, and what a call of a step looks like.
+"""Stubs, which replace step functions, and the records of step calls.
 
-A stub whose answers do not vary is a service that remembers: asked again with the same key it
-gives the same answer. One that varies answers anew each time, and only a correct engine makes
-nothing of that. What leads to them is in `calls.py`.
+By default a stub acts like an idempotent service: a repeated key gets the same result. A stub with
+`varies=True` computes a new result each time, which only correct recovery code tolerates.
+`step_calls.py` routes calls to stubs.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class NotAnswered:
-    """The answer of a call whose process died before it came."""
+    """Marks a call that did not finish, for example because its process crashed."""
 
     def __repr__(self) -> str:
         return "NOT_ANSWERED"
@@ -34,36 +34,36 @@ NOT_ANSWERED: Final = NotAnswered()
 
 @dataclass(frozen=True, slots=True)
 class StubCall:
-    """One call of a step, as it arrived at its stub or at the step's own function."""
+    """One call of a step, as its stub or the step's own function received it."""
 
     key: str
-    """The idempotency key "id/ordinal/position"."""
+    """The idempotency key, `"id/ordinal/position"`."""
     step: str
     """The name of the step."""
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
     attempt: int
     life: int
-    """Which life of the process made it, from 1."""
+    """The number of the process that made the call. The first process is 1."""
     answer: Any = NOT_ANSWERED
-    """What it returned, or the exception that it raised."""
+    """The return value or the raised exception; `NOT_ANSWERED` if the call did not finish."""
 
     @property
     def is_answered(self) -> bool:
-        """Whether the service did what it was asked."""
+        """Whether the call returned a value."""
         return self.answer is not NOT_ANSWERED and not isinstance(self.answer, BaseException)
 
 
 def as_now(value: Any) -> Any:
-    """Return a copy that stays as it is, whatever is done to the value later."""
+    """Return a deep copy, so that later changes to the value do not affect the record."""
     try:
         return deepcopy(value)
     except Exception:
-        return value  # To keep a log must not fail a step.
+        return value  # Recording a call must not fail the step.
 
 
 def place_of(spec: StepSpec) -> str:
-    """Return what tells a step from its namesakes, and is the same for a cold process's copy."""
+    """Return a key that identifies a step, and is the same for a cold process's copy of it."""
     function: Callable[..., Any] = spec.fn
     while isinstance(function, partial):
         function = function.func
@@ -71,14 +71,14 @@ def place_of(spec: StepSpec) -> str:
 
 
 class Stub:
-    """Stands in for one step function in every life. `Simulator.stub` makes it."""
+    """Replaces one step function in all processes. Create it with `Simulator.stub`."""
 
     def __init__(self, spec: StepSpec, function: Callable[..., Any], *, varies: bool) -> None:
         self.calls: list[StubCall] = []
-        """Every call that reached the service, in order."""
+        """Every call of the stub, in order, including repeats after a crash."""
         self.name = spec.name
         self.spec = spec
-        """The step, as the test knows it."""
+        """The test's own description of the step. Used by the simulator."""
         self._function = function
         self._varies = varies
         self._remembered: dict[str, Any] = {}
@@ -87,7 +87,10 @@ class Stub:
         return f"<stub of {self.name}, called {len(self.calls)} times>"
 
     def effects(self) -> list[StubCall]:
-        """Return the first answered call of each key: what happened, not what was asked for."""
+        """Return the first successful call of each key.
+
+        These are the side effects that an idempotent service would have performed.
+        """
         first: dict[str, StubCall] = {}
         for call in self.calls:
             if call.is_answered:
@@ -95,7 +98,7 @@ class Stub:
         return list(first.values())
 
     def ask(self, key: str, given: Call, modules: Modules | None) -> Any:
-        """Answer a call from code of a life, which may have modules of its own."""
+        """Return the result of a call. Used by the simulator."""
         if not self._varies and key in self._remembered:
             return as_now(self._remembered[key])
         args, kwargs = given
@@ -104,11 +107,11 @@ class Stub:
         return self._function(*args, **kwargs)
 
     def fails_test(self, error: BaseException, given: Call) -> bool:
-        """Whether what came of a call is a failure of the test rather than of the step."""
+        """Whether an exception fails the test rather than the step. Used by the simulator."""
         if isinstance(error, TypeError):
             return not takes(self._function, given)
         return is_verdict(error)
 
     def remember(self, call: StubCall, answer: Any) -> None:
-        """Give the same answer when the key comes again, unless answers vary."""
+        """Keep a result for later calls with the same key. Used by the simulator."""
         self._remembered[call.key] = answer

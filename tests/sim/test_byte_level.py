@@ -128,7 +128,7 @@ class DropsTheLast(World):
 
 
 class ChangesContent(World):
-    """A recovery that hands out a batch that was never written so."""
+    """A recovery that hands out a batch that was differs from what was written."""
 
     def open_on(self, device, submitter, found) -> RecoveryReport:
         recovered = super().open_on(device, submitter, found)
@@ -158,7 +158,7 @@ class ForgetsPromises(World):
         (LyingDisk, "acknowledged|atlas|does not open|a read fails"),
         (AckTooEarly, "acknowledged|atlas|op"),
         (DropsTheLast, "comes next|ends at op"),
-        (ChangesContent, "never written so"),
+        (ChangesContent, "differs from what was written"),
         (RefusesForNothing, "without cause"),
         (ForgetsPromises, "promises"),
     ],

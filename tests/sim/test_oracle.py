@@ -161,7 +161,7 @@ def test_the_checkers_complain_when_the_forecast_and_the_opening_differ():
     assert "opened, though" in say(Forecast(must_refuse="x", stored=sound.stored))
     assert "ends at op 4" in say(Forecast(op_min=5, stored=sound.stored))
     assert "never acknowledged" in say(Forecast(op_min=4, dropped_to=5, stored=sound.stored))
-    assert "never written so" in say(known=[*log.known[1:], log.known[0]])
+    assert "differs from what was written" in say(known=[*log.known[1:], log.known[0]])
     assert "comes next" in say(batches=found[::-1])
     assert "handed out batches up to 3" in say(batches=found[:3])
     assert "starts at" in say(seq=1 << 30)

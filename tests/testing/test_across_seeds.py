@@ -129,7 +129,7 @@ def test_it_works_without_the_plugin(tmp_path: Path) -> None:
 @pytest.mark.real
 @pytest.mark.parametrize("options", [("--fusee-seed", "-1"), ("--fusee-seeds", "0")])
 def test_a_wrong_option_is_refused(tmp_path: Path, options: tuple[str, str]) -> None:
-    assert "a whole number of at least" in run_pytest(tmp_path, f"{options[0]}={options[1]}")
+    assert "expected an integer of at least" in run_pytest(tmp_path, f"{options[0]}={options[1]}")
 
 
 @pytest.mark.real

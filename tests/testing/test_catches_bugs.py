@@ -29,10 +29,10 @@ sys.exit(pytest.main([*options, "--fusee-seeds", "100"]))
 @pytest.mark.parametrize(
     ("bug", "said"),
     [
-        ("no_gate", "came with two inputs: charge("),
+        ("no_gate", "was called with two inputs: charge("),
         ("start_acked_early", "RunNotFound"),
         ("signal_acked_early", "assert None == 'ch_1'"),
-        ("overdue_timer_lost", "the world is stuck"),
+        ("overdue_timer_lost", "the simulation is stuck"),
         ("superblock_one_copy", "could not open its directory"),
     ],
 )

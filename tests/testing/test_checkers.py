@@ -63,10 +63,10 @@ def row(status: RunStatus, ordinal: int = 1, **attributes: int) -> RunListRow:
     [
         ([CALLED, RETURNED, RETURNED], "then Completed"),
         ([ENDED, CALLED], "after its end"),
-        ([CALLED, AttemptFailed(1, 2, 0, b"", 0, 0)], "attempt 2 out of turn"),
+        ([CALLED, AttemptFailed(1, 2, 0, b"", 0, 0)], "attempt 2 is out of order"),
         ([Scheduled(1, OpKind.STEP, "charge", 1), RETURNED], "time goes back by 1 us"),
         ([signal(1, "a"), signal(2, "a")], "recorded b'', then b''"),
-        ([Completed(1, Outcome.SIGNAL, 0, number=1)], "is not there"),
+        ([Completed(1, Outcome.SIGNAL, 0, number=1)], "not among the unread signals"),
         ([signal(1, "a"), signal(2, "b"), Completed(1, Outcome.SIGNAL, 0, number=2)], "before 1"),
     ],
 )

@@ -91,7 +91,7 @@ def test_a_scenario_that_waits_for_what_never_ends_is_told_so() -> None:
     text = str(failure.value)
     assert text.startswith("the scenario does not end: it still waits after 5,000 events in 7:")
     assert "of virtual time; 1 run is open:\n  run p-1/1 of polls waits for" in text
-    assert "hint: a run that goes on for ever has no result to wait for: let time pass with" in text
+    assert "hint: a run that never ends has no result to wait for: let time pass with" in text
     assert "Simulator(..., events_max=...)" in text
     assert "simulated with seed=5" in text
 

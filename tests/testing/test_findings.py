@@ -62,11 +62,11 @@ def test_a_stuck_world_says_which_runs_are_open_and_what_each_waits_for() -> Non
 
     text = text_of(Simulator([waits, fan], seed=11), scenario)
 
-    assert text.startswith("the world is stuck: nothing will ever happen again")
+    assert text.startswith("the simulation is stuck: a caller is still waiting")
     assert "2 open:" in text
     assert "run w-1/1 of waits waits for wait 'go'" in text
     assert "run f-1/1 of fan waits for wait 'go'" in text
-    assert "simulated with seed=11; the same seed does the same again" in text
+    assert "simulated with seed=11; the same seed reproduces this" in text
     assert "events (virtual time, UTC):" in text
 
 
@@ -144,9 +144,9 @@ def test_a_key_with_two_inputs_is_a_broken_promise() -> None:
     text = text_of(sim, scenario)
 
     assert text.startswith(
-        'key f-1/1/1 came with two inputs: total({"amount":3}) and total({"amount":4})'
+        'key f-1/1/1 was called with two inputs: total({"amount":3}) and total({"amount":4})'
     )
-    assert "hint: after a crash the code called the step again" in text
+    assert "hint: after a crash the workflow called the step again" in text
 
 
 @across_seeds(10)

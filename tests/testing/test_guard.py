@@ -125,7 +125,7 @@ def test_a_step_that_reaches_for_the_real_world_is_stopped(flow: Any, what: str)
 
 @pytest.mark.parametrize("what", ["thread", "connection"])
 def test_what_a_step_asks_of_its_loop_is_stopped_too(what: str) -> None:
-    with pytest.raises(AssertionError, match=r"in a step at test_guard.py:\d+; the simulator has"):
+    with pytest.raises(AssertionError, match=r"in a step at test_guard.py:\d+; this is not"):
         Simulator([loop_steps]).run(asking(loop_steps, what))
 
 

@@ -64,7 +64,7 @@ def test_a_refusal_rests_on_an_end_that_every_later_disk_has() -> None:
     ledger.on_refusal("anna/1", "AlreadyFinished")
     ledger.check(facts_of(*STORY[:-1]))
 
-    assert ledger.violations == ["life 0: durable end of anna/1 is lost"]
+    assert ledger.violations == ["process 0: durable end of anna/1 is lost"]
 
 
 class Doomed(Exception):

@@ -53,7 +53,7 @@ def test_an_added_operation_is_different(journals: Path, monkeypatch: pytest.Mon
 
     assert replays.same == 1
     assert sorted(replays.different) == ["c-0/1", "c-1/1", "c-2/1"]
-    with pytest.raises(AssertionError, match="3 of 4 runs in .* do not fit the code") as failure:
+    with pytest.raises(AssertionError, match="3 of 4 runs in .* do not match the code") as failure:
         replays.raise_if_different()
     assert "step 'audit'" in str(failure.value)
     assert "PYTHONHASHSEED=1" in str(failure.value)
@@ -67,14 +67,16 @@ def test_code_that_goes_on_where_a_finished_run_had_ended_is_different(
     replays = Replayer([chain]).replay_dir(journals)
 
     assert len(replays.different) == 3
-    assert "but the code goes on" in replays.different["c-0/1"]
+    assert "but the code continues" in replays.different["c-0/1"]
 
 
 def test_runs_of_other_workflows_are_left_out_and_nothing_at_all_is_an_error(
     journals: Path,
 ) -> None:
     assert Replayer([waits]).replay_dir(journals).without_code == ("c-0/1", "c-1/1", "c-2/1")
-    with pytest.raises(AssertionError, match="has no run of these workflows; 4 runs are of others"):
+    with pytest.raises(
+        AssertionError, match="has no run of these workflows; 4 runs belong to other"
+    ):
         Replayer([unordered]).replay_dir(journals).raise_if_different()
 
 

@@ -44,10 +44,14 @@ async def nothing(sim: Simulator) -> None:
         (lambda: Simulator(None), TypeError, "Simulator takes a list of workflows, not None"),
         (lambda: Replayer(waits), TypeError, "Replayer takes a list of workflows, not <workflow"),
         (lambda: Replayer(None), TypeError, "Replayer takes a list of workflows, not None"),
-        (lambda: Simulator([waits], seed=-1), ValueError, "seed=-1: 0 or more"),
-        (lambda: Simulator([waits], seed=1.5), TypeError, "seed=1.5: a whole number"),
-        (lambda: Simulator([waits], seed=True), TypeError, "seed=True: a whole number"),
-        (lambda: Simulator([waits], faults=0.2), TypeError, "faults=0.2: a fusee.testing.Faults"),
+        (lambda: Simulator([waits], seed=-1), ValueError, "seed=-1: expected 0 or more"),
+        (lambda: Simulator([waits], seed=1.5), TypeError, "seed=1.5: expected an integer"),
+        (lambda: Simulator([waits], seed=True), TypeError, "seed=True: expected an integer"),
+        (
+            lambda: Simulator([waits], faults=0.2),
+            TypeError,
+            "faults=0.2: expected fusee.testing.Faults",
+        ),
         (lambda: Faults(crash=1.5), ValueError, "crash=1.5"),
         (lambda: Faults(flush_fail=-0.1), ValueError, "flush_fail=-0.1"),
         (lambda: Faults(evict=math.nan), ValueError, "evict=nan"),
@@ -59,7 +63,7 @@ async def nothing(sim: Simulator) -> None:
         (lambda: across_seeds(0), ValueError, r"across_seeds\(0\)"),
         (lambda: across_seeds("many"), ValueError, r"across_seeds\('many'\)"),
         (lambda: across_seeds(5)(nothing), TypeError, "nothing is async"),
-        (lambda: across_seeds(5)(lambda: None), TypeError, "takes no `seed`"),
+        (lambda: across_seeds(5)(lambda: None), TypeError, "has no `seed`"),
     ],
 )
 def test_a_wrong_argument_is_refused_where_it_is_given(
@@ -88,14 +92,14 @@ def test_a_stub_needs_the_function_of_a_step_and_a_function(
 def test_a_step_has_one_stub_and_gets_it_before_the_run() -> None:
     sim = Simulator([waits, calls_plain])
     sim.stub(plain, lambda x: x)
-    with pytest.raises(ValueError, match="'plain' has a stub already"):
+    with pytest.raises(ValueError, match="'plain' already has a stub"):
         sim.stub(plain, lambda x: x)
 
     sim.run(nothing)
 
     with pytest.raises(RuntimeError, match="before"):
         sim.stub(shop.refund, lambda charge_id: None)
-    with pytest.raises(RuntimeError, match="was called before; make another Simulator"):
+    with pytest.raises(RuntimeError, match="only once; create another Simulator"):
         sim.run(nothing)
 
 
@@ -110,10 +114,10 @@ def test_a_scenario_is_a_coroutine_function_that_the_simulator_calls() -> None:
 @pytest.mark.parametrize(
     ("duration", "error", "text"),
     [
-        ("-5m", ValueError, "'-5m'): time does not go back"),
-        (-1, ValueError, "-1): time does not go back"),
-        (-0.001, ValueError, "-0.001): time does not go back"),
-        (timedelta(seconds=-1), ValueError, "time does not go back"),
+        ("-5m", ValueError, "'-5m'): the duration must not be negative"),
+        (-1, ValueError, "-1): the duration must not be negative"),
+        (-0.001, ValueError, "-0.001): the duration must not be negative"),
+        (timedelta(seconds=-1), ValueError, "the duration must not be negative"),
         (math.nan, ValueError, "nan): nan is not a duration"),
         (math.inf, ValueError, "inf): inf is not a duration"),
         ("soon", ValueError, "'soon'): 'soon' is not a duration; write it like"),
@@ -131,12 +135,12 @@ def test_time_goes_forward_by_a_duration(duration: Any, error: type[Exception], 
 
 def test_only_the_scenario_calls_the_engine() -> None:
     sim = Simulator([waits])
-    with pytest.raises(RuntimeError, match=r"sim.engine.start\(...\) outside of sim.run"):
+    with pytest.raises(RuntimeError, match=r"sim.engine.start\(...\) was called outside sim.run"):
         asyncio.run(sim.engine.start(waits, "w-1"))
-    with pytest.raises(RuntimeError, match=r"sim.crash\(\) outside of sim.run"):
+    with pytest.raises(RuntimeError, match=r"sim.crash\(\) was called outside sim.run"):
         asyncio.run(sim.crash())
     sim.run(nothing)
-    with pytest.raises(RuntimeError, match="a call of a run outside of sim.run"):
+    with pytest.raises(RuntimeError, match="a run handle was called outside sim.run"):
         asyncio.run(sim.engine.get(waits, "w-1").result())
 
 
@@ -164,7 +168,9 @@ def test_a_step_does_not_call_the_engine_of_the_scenario() -> None:
     sim.stub(shop.charge, reaches)
 
     async def scenario(sim: Simulator) -> None:
-        with pytest.raises(WorkflowFailed, match="in a step, which runs inside of a process"):
+        with pytest.raises(
+            WorkflowFailed, match="in a step, which runs inside the simulated process"
+        ):
             await sim.engine.run(shop.strict, "s-1", shop.Order("tea", 1))
 
     sim.run(scenario)
@@ -172,7 +178,7 @@ def test_a_step_does_not_call_the_engine_of_the_scenario() -> None:
 
 def test_a_simulator_does_not_run_within_another() -> None:
     async def scenario(sim: Simulator) -> None:
-        with pytest.raises(RuntimeError, match="a simulator runs within a simulator"):
+        with pytest.raises(RuntimeError, match="cannot run inside another simulator"):
             Simulator([waits]).run(nothing)
 
     Simulator([waits]).run(scenario)

@@ -73,7 +73,7 @@ def test_a_key_that_comes_with_two_inputs_is_found_in_steps_without_a_stub(cold:
         except AssertionError as error:
             texts.append(str(error))
 
-    found = [text for text in texts if "came with two inputs: weigh(" in text]
+    found = [text for text in texts if "was called with two inputs: weigh(" in text]
     # Cold, each life counts from the beginning, so there is nothing to find.
     assert bool(found) is not cold
     assert texts == found

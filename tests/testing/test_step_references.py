@@ -61,12 +61,12 @@ def test_the_text_names_what_there_is_the_closest_first_whatever_they_are_in() -
         stubbed([coffee.checkout], refunds)
 
     text = str(refusal.value)
-    assert "<locals>.refunds', so nothing would ever call its stub" in text
-    assert text.endswith("the functions that they refer to: 'refund', 'charge', 'price'")
+    assert "<locals>.refunds', so its stub would never be called" in text
+    assert text.endswith("refer to these functions: 'refund', 'charge', 'price'")
 
 
 def test_the_closest_name_comes_first() -> None:
-    with pytest.raises(ValueError, match="they refer to: 'weigh', 'hand_over', 'label', 'look'$"):
+    with pytest.raises(ValueError, match="these functions: 'weigh', 'hand_over', 'label', 'look'$"):
         stubbed([parcels.send], weight)
 
 
@@ -75,5 +75,5 @@ async def weight(x: int) -> int:
 
 
 def test_a_namesake_is_named_with_its_module() -> None:
-    with pytest.raises(ValueError, match="they refer to: 'tests.testing.parcels.weigh', "):
+    with pytest.raises(ValueError, match="these functions: 'tests.testing.parcels.weigh', "):
         stubbed([parcels.send], reach_flows.weigh)

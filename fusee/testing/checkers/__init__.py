@@ -1,1 +1,6 @@
-"""What must hold, checked from outside: each checker a small file that can be read alone."""
+"""Invariant checks for simulations. Each module checks one property from outside the engine.
+
+`facts` indexes the durable records, and `ledger` compares every output of the engine with them.
+`written_frames`, `recovery_oracle` and `reopen_result` check the recovery of the log. Most checks
+yield one message per violation.
+"""

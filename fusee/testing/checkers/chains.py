@@ -1,4 +1,4 @@
-"""Runs that continue one another are one run to everybody outside, and hand on what is unread."""
+"""Check continue-as-new: a chain of runs looks like one run, and passes on its unread signals."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ _CALLS_LOOKED_AT = 6
 
 
 def first_of(facts: Facts, run: str) -> str:
-    """Return the run with which it all began."""
+    """Return the first run of this run's chain."""
     continues = facts.continues.get(run)
     return run if continues is None else f"{run.rpartition('/')[0]}/{continues.first}"
 
 
 def chain_of(facts: Facts, run: str) -> Iterator[str]:
-    """Yield all runs that continue one another, this one among them, oldest first."""
+    """Yield all runs of this run's chain, oldest first."""
     run = first_of(facts, run)
     yield run
     while _goes_on(facts, run):
@@ -31,14 +31,14 @@ def chain_of(facts: Facts, run: str) -> Iterator[str]:
 
 
 def end_of(facts: Facts, run: str) -> Closed | None:
-    """Return how a run ended, or the last of those that continue it."""
+    """Return how the last run of this run's chain ended, or None if it is still open."""
     while _goes_on(facts, run):
         run = _next(run)
     return facts.closed.get(run)
 
 
 def signal_of(facts: Facts, run: str, signal_id: str) -> bytes | None:
-    """Return the payload of a signal that one of the runs has received."""
+    """Return the payload of a signal that any run of the chain has received."""
     for one in chain_of(facts, run):
         if (one, signal_id) in facts.signals:
             return facts.signals[one, signal_id]
@@ -46,14 +46,14 @@ def signal_of(facts: Facts, run: str, signal_id: str) -> bytes | None:
 
 
 def broken_chains(facts: Facts) -> Iterator[str]:
-    """Yield a sentence for each run that nobody continues, or that lacks a signal left to it."""
+    """Yield a message for each missing successor, and each run that lacks an inherited signal."""
     for run in facts.closed:
         if _goes_on(facts, run) and _next(run) not in facts.started:
             yield f"{run} continues, and there is no next run"
     for run, continues in facts.continues.items():
         calls = (f"{run}/{position}" for position in range(1, _CALLS_LOOKED_AT))
         if not any(key in facts.scheduled for key in calls):
-            continue  # Its code may not have begun: then signals may still be on their way.
+            continue  # Its code may not have started, so inherited signals may still be pending.
         workflow_id, _, ordinal = run.rpartition("/")
         left = facts.unread(f"{workflow_id}/{int(ordinal) - 1}", continues.unseen)
         has = [facts.signal_ids[run].get(n) for n in range(1, continues.unread + 1)]

@@ -1,4 +1,4 @@
-"""What a checker has compared: how much there was to be wrong, and what was."""
+"""The result of a checker that counts its comparisons."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class Compared:
-    """The answer of a checker. One that has compared nothing has shown nothing."""
+    """A checker's result. If `count` is zero, the check proved nothing."""
 
     count: int = 0
-    """How many things there were that could have been wrong."""
+    """The number of items compared."""
     wrong: list[str] = field(default_factory=list[str])
-    """A sentence for each that is."""
+    """One message for each item that is wrong."""

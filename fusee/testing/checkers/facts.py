@@ -1,7 +1,7 @@
-"""What a disk knows of every run: the durable records, indexed by the names people use.
+"""An index of the durable records of every run on a disk.
 
-Built from an image by reading its log, and kept up to date write by write, so that a checker
-can ask at the moment something leaves the process: is what this rests on durable?
+It is built by reading the log, and updated after each durable write. When an output leaves the
+process, a checker can therefore ask whether the records that it depends on are durable.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class Facts:
         self.values: dict[str, list[bytes]] = defaultdict(list)
         """Payloads of the results of each run, in log order."""
         self.attributes: dict[str, list[dict[str, Attribute]]] = {}
-        """What each run could be found by: as it began, and after each change."""
+        """The search attributes of each run: at its start, and after each change."""
         self.newest: dict[str, int] = {}
         """Highest ordinal of each ID."""
         self.contradictions: list[str] = []
@@ -73,7 +73,7 @@ class Facts:
         """Run -> name -> numbers of signals that no wait has been given, oldest first."""
         self._names: dict[tuple[str, int], str] = {}
         self._at_us: dict[str, int] = {}
-        """The last time that the code of each run has seen."""
+        """The latest time that each run's code has seen."""
         self.batch_count = 0
         self.record_count = 0
 
@@ -102,7 +102,7 @@ class Facts:
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
         if not isinstance(record, SignalReceived):
-            # A signal may come while the code is replayed; its next turn has an earlier time.
+            # A signal can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record.at_us)
         match record:
             case Started():
@@ -118,7 +118,7 @@ class Facts:
             case AttemptFailed():
                 key = f"{run}/{record.position}"
                 if record.attempt != self.attempts_failed.get(key, 0) + 1:
-                    self.contradictions.append(f"{key}: attempt {record.attempt} out of turn")
+                    self.contradictions.append(f"{key}: attempt {record.attempt} is out of order")
                 self.attempts_failed[key] = record.attempt
             case SignalReceived():
                 self._once(self.signals, (run, record.signal_id), record.payload)
@@ -152,17 +152,19 @@ class Facts:
         return replace(record, input=data, flags=record.flags & ~SCHEDULED_INPUT_DELTA)
 
     def _passes(self, run: str, at_us: int) -> None:
-        """The code of a run has seen a time, and no later one before."""
+        """Record a time that a run's code has seen, and check that time has not gone back."""
         back_us = self._at_us.get(run, 0) - at_us
         if back_us > 0:
             self.contradictions.append(f"{run}: time goes back by {back_us} us")
         self._at_us[run] = at_us
 
     def _reads(self, run: str, number: int) -> None:
-        """A wait was given a signal: the oldest of its name that nobody had."""
+        """Record that a wait received a signal, which must be the oldest unread one of its name."""
         unread = self._unread[run][self._names.get((run, number), "")]
         if number not in unread:
-            self.contradictions.append(f"{run}: signal {number} was read, and is not there")
+            self.contradictions.append(
+                f"{run}: signal {number} was read, but was not among the unread signals"
+            )
             return
         if number != unread[0]:
             self.contradictions.append(f"{run}: signal {number} was read before {unread[0]}")
@@ -176,7 +178,7 @@ class Facts:
 
     def _deletes(self, run: str) -> None:
         if run not in self.closed:
-            self.contradictions.append(f"{run}: deleted, and had not ended")
+            self.contradictions.append(f"{run}: deleted before it had ended")
         self.deleted.add(run)
 
     def _begins(self, workflow_id: str, ordinal: int) -> None:
@@ -184,7 +186,9 @@ class Facts:
         if ordinal != before + 1:
             self.contradictions.append(f"{workflow_id}: run {ordinal} began after run {before}")
         elif before and f"{workflow_id}/{before}" not in self.closed:
-            self.contradictions.append(f"{workflow_id}: run {ordinal} began beside run {before}")
+            self.contradictions.append(
+                f"{workflow_id}: run {ordinal} began while run {before} was open"
+            )
         self.newest[workflow_id] = ordinal
 
     def _once(self, table: dict[Any, Any], key: object, value: object) -> None:
@@ -209,10 +213,10 @@ def batch_of(file: str, offset: int, data: bytes) -> Batch | None:
 
 
 def facts_of(device: Device, written: dict[int, Batch] | None = None) -> Facts | None:
-    """Read the log of a device; None where it holds no directory yet. Changes nothing.
+    """Read the log of a device without changing it. Return None if it is not formatted yet.
 
-    `written` has the batches that a log may have let go of, by op, and gets those that it holds.
-    Raises what an opening raises when it refuses.
+    `written` supplies, by op, the batches that the log may have trimmed, and the batches found are
+    added to it. Raises the same errors as opening the log.
     """
     if read_superblock(device) is None or not any(map(segment_number, device.files())):
         return None
@@ -225,7 +229,7 @@ def facts_of(device: Device, written: dict[int, Batch] | None = None) -> Facts |
 
 
 def batches_of(device: Device, written: Mapping[int, Batch]) -> Iterator[Batch]:
-    """Yield what a log has ever decided: first what it has let go of, then what it holds."""
+    """Yield all batches of a log: first the trimmed ones from `written`, then those on disk."""
     superblock = read_superblock(device)
     assert superblock is not None, "there is a log"
     yield from (written[op] for op in range(1, superblock.base.op + 1))

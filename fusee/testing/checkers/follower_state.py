@@ -1,7 +1,7 @@
-"""An engine that follows equals one that was rebuilt from the committed log.
+"""Check that a backup's engine equals one that is rebuilt from the committed log.
 
-Asked of a backup at any moment, and above all right after it has lost the lead: nothing of what
-it did as a primary may be left but what a quorum has decided.
+This holds at any moment, and matters most right after a primary was deposed: only its committed
+work may remain.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 
 def not_as_rebuilt(core: Core, committed: Iterable[Batch], over: Container[str] = ()) -> Compared:
-    """Compare an engine that follows with what the batches it has folded make of a new one.
+    """Compare a backup's engine with one that is rebuilt from the batches it has applied.
 
-    It may lack the runs that are `over`.
+    The runs in `over` are past their retention and may be missing.
     """
     recovery = Recovery(SHARD_COUNT)
     for batch in committed:
@@ -36,7 +36,7 @@ def not_as_rebuilt(core: Core, committed: Iterable[Batch], over: Container[str] 
 
 
 def _left_over(core: Core) -> Iterator[str]:
-    """Yield a sentence for everything that only an engine that leads has."""
+    """Yield a message for each piece of state that only a primary's engine may have."""
     for name, things in (
         ("runs wait for a turn", core.ready),
         ("steps are about to start", core.starting),

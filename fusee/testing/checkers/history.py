@@ -1,7 +1,6 @@
-"""Answers in real-time order: what was told before a call began still holds for its answer.
+"""Check real-time order: a reply must reflect everything that was durable when its call arrived.
 
-A sequential model of each ID suffices, since runs of one ID follow each other: run n+1 begins
-after run n has ended. What was durable when a call arrived must be visible in its answer.
+A sequential model of each workflow ID is enough, because run n+1 starts only after run n has ended.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ class Past:
         run = f"{workflow_id}/{self.newest}"
         self.closed = run in facts.closed
         self.changes = len(facts.attributes.get(run, ()))
-        """How often what the newest run can be found by had been said."""
+        """How many versions of the newest run's search attributes were durable."""
 
     def stale(self, kind: str, ordinal: int) -> str | None:
         """Return what is wrong with an answer about a run, given what was durable before.
@@ -30,11 +29,11 @@ class Past:
         kind: "started" (by this call), "AlreadyRunning", "AlreadyFinished", "WorkflowFinished".
         """
         if kind == "RunNotFound":
-            return "no run was found, and one was there before" if self.newest else None
+            return "no run was found, but one existed before the call" if self.newest else None
         if ordinal < self.newest:
-            return f"{kind} tells of run {ordinal}; run {self.newest} was there before the call"
+            return f"{kind} refers to run {ordinal}, but run {self.newest} existed before the call"
         if kind == "started" and ordinal == self.newest and self.closed:
-            return f"run {ordinal} was started, and had ended before the call"
+            return f"run {ordinal} is reported as started, but had ended before the call"
         if kind == "AlreadyRunning" and ordinal == self.newest and self.closed:
-            return f"run {ordinal} is called open, and had ended before the call"
+            return f"run {ordinal} is reported as open, but had ended before the call"
         return None

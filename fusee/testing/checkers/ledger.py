@@ -1,9 +1,9 @@
-"""What the outside world saw, and the promises about it. Every entry is checked twice:
+"""The ledger of the engine's outputs. Every output is checked twice:
 
-    when it leaves     it rests on records that are durable at this moment
-    ever after         each later disk still has those records, and nothing says otherwise
+    when it leaves     the records that it depends on are durable
+    ever after         every later disk still has those records, and none contradicts them
 
-Violations are collected, not raised: what finds them runs inside the engine's own callbacks.
+Violations are collected rather than raised, because the checks run inside the engine's callbacks.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ VIOLATIONS_MAX = 100
 
 
 class Ledger:
-    """Everything that left the engine, over all lives of the process."""
+    """Records and checks every output of the engine, across all processes."""
 
     def __init__(self) -> None:
         self.life = 0
         self.facts = Facts()
-        """What is durable now."""
+        """The records that are durable now."""
         self.violations: list[str] = []
         self.inputs: dict[str, Mapping[str, Any]] = {}
         self.started: dict[tuple[str, str], int] = {}
@@ -41,24 +41,24 @@ class Ledger:
         self.answers: dict[str, list[str]] = {}
         self.refusals: dict[str, int] = defaultdict(int)
         self.deletable: set[str] = set()
-        """Runs that somebody wants to be deleted: each of them may be gone by now."""
+        """Runs whose deletion was requested. Each of them may be gone by now."""
         self.deleted: set[str] = set()
-        """Those of which somebody was told that they are."""
+        """Runs whose deletion was acknowledged."""
 
     def blame(self, text: str) -> None:
-        """Note a broken promise."""
+        """Record a violation."""
         if len(self.violations) < VIOLATIONS_MAX:
-            self.violations.append(f"life {self.life}: {text}")
+            self.violations.append(f"process {self.life}: {text}")
 
-    # ---------------------------------------------------------------- leaving
+    # ---------------------------------------------------------------- outputs
 
     def on_input(
         self, key: str, attempt: int, given: Mapping[str, Any], *, is_deposed: bool = False
     ) -> None:
-        """A step with effects was called.
+        """Check the call of a step with side effects.
 
-        `is_deposed`: by a primary that has lost its quorum and does not know it yet. Its call may
-        overlap the next primary's, with the same key and input.
+        `is_deposed` means that the caller is a primary that has lost its quorum and does not know
+        it yet. Its call may overlap the next primary's, with the same key and input.
         """
         facts = self.facts
         scheduled = facts.scheduled.get(key)
@@ -77,33 +77,33 @@ class Ledger:
             self.blame(f"step {key} ran as attempt {attempt} after {failed} durable failures")
 
     def on_started(self, workflow_id: str, request_id: str, ordinal: int) -> None:
-        """A start was acknowledged."""
+        """Check an acknowledged start."""
         if f"{workflow_id}/{ordinal}" not in self.facts.started:
             self.blame(f"start of {workflow_id}/{ordinal} acknowledged before it was durable")
         run = f"{workflow_id}/{ordinal}"
         before = self.started.setdefault((workflow_id, request_id), ordinal)
         first = first_of(self.facts, f"{workflow_id}/{before}")
-        is_gone = f"{workflow_id}/{before}" in self.deletable  # With a run goes its request.
+        is_gone = f"{workflow_id}/{before}" in self.deletable  # Its request ID is deleted too.
         if is_gone or (first in self.deletable and run in chain_of(self.facts, first)):
-            # Of a chain without its first run, the newest one answers.
+            # If a chain's first run was deleted, the reply names its newest run.
             self.started[workflow_id, request_id] = ordinal
         elif before != ordinal:
             self.blame(f"request {request_id} of {workflow_id} began run {before}, now {ordinal}")
 
     def on_deleted(self, run: str) -> None:
-        """Somebody was told that a run is gone."""
+        """Check an acknowledged deletion."""
         if run not in self.facts.deleted:
             self.blame(f"{run} was said to be deleted before that was durable")
         self.deleted.add(run)
 
     def on_signalled(self, run: str, signal_id: str, payload: bytes) -> None:
-        """A signal was acknowledged."""
+        """Check an acknowledged signal."""
         if signal_of(self.facts, run, signal_id) != payload:
             self.blame(f"signal {signal_id} of {run} acknowledged before it was durable")
         self.signals[run, signal_id] = payload
 
     def on_result(self, run: str, outcome: Any) -> None:
-        """Somebody was told how a run ended: its result, or the text of its error."""
+        """Check a run's result, or the text of its error, that a caller received."""
         closed = end_of(self.facts, run)
         if closed is None:
             self.blame(f"result of {run} left before it was durable")
@@ -113,13 +113,13 @@ class Ledger:
             self.blame(f"result of {run} was {self.results[run]!r}, now {outcome!r}")
 
     def on_answer(self, run: str, seen: list[str]) -> None:
-        """A query was answered with the results that the run has seen."""
+        """Check a query's reply, which lists the step results that the run has seen."""
         values = (value for one in chain_of(self.facts, run) for value in self.facts.values[one])
         durable = {json.loads(p) for p in values if p[:1] == b'"'}
         for value in seen:
             if value not in durable:
                 self.blame(f"query of {run} answered {value!r}, which is not durable")
-        run = first_of(self.facts, run)  # Whoever continues it tells what all of them have seen.
+        run = first_of(self.facts, run)  # A successor reports what the whole chain has seen.
         before = self.answers.get(run, [])
         if seen[: len(before)] != before[: len(seen)]:
             self.blame(f"query of {run} answered {before}, then {seen}")
@@ -127,16 +127,16 @@ class Ledger:
             self.answers[run] = seen
 
     def on_refusal(self, run: str, kind: str) -> None:
-        """A call was refused because of a run that is open or has ended."""
+        """Check a call that was rejected because a run is open or has ended."""
         self.refusals[kind] += 1
         rests_on = self.facts.started if kind == "AlreadyRunning" else self.facts.closed
         if run not in rests_on:
-            self.blame(f"{kind} for {run} left before what it rests on was durable")
+            self.blame(f"{kind} for {run} left before the record that it depends on was durable")
 
-    # ---------------------------------------------------------------- ever after
+    # ---------------------------------------------------------------- later disks
 
     def check(self, facts: Facts) -> None:
-        """Check a disk against everything that ever left; from now on it is what is durable."""
+        """Check a disk against all outputs so far, and adopt its records as the durable ones."""
         for text in facts.contradictions:
             self.blame(f"the log contradicts itself: {text}")
         for text in broken_chains(facts):
@@ -152,7 +152,7 @@ class Ledger:
         for run, outcome in self.results.items():
             closed = end_of(facts, run)
             if closed is None:
-                self.blame(f"result of {run}, which somebody has seen, is lost")
+                self.blame(f"result of {run}, which a caller has seen, is lost")
             elif not _says(closed, outcome):
                 self.blame(f"result of {run} was {outcome!r}, is now {closed!r}")
         for key in self.inputs:
@@ -162,9 +162,9 @@ class Ledger:
         self.facts = facts
 
     def _check_kept(self, facts: Facts) -> None:
-        """What was durable once stays what it was, whoever has heard of it.
+        """Check that durable records never change, even those that no caller has seen.
 
-        Refusals rest on it, and so does every attempt that was not made again.
+        Rejections depend on them, and so does every decision not to repeat an attempt.
         """
         for what, were, are in (
             ("start", self.facts.started, facts.started),
@@ -188,7 +188,7 @@ class Ledger:
 
 
 def _says(closed: Closed, outcome: Any) -> bool:
-    """Whether what somebody was told is how a run ended: its value, or the text of an error."""
+    """Whether the outcome that a caller received matches the run's recorded value or error."""
     if closed.status == Status.COMPLETED:
         return bool(json.loads(closed.payload or b"null") == outcome)
     if not isinstance(outcome, str):

@@ -1,4 +1,4 @@
-"""Lists tell what is durable, and leave out nothing that was durable before the question."""
+"""Check that a list shows only durable state, and all that was durable before the request."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def mislisted(
     facts: Facts, past: Past, workflow_id: str, rows: Collection[RunListRow]
 ) -> Iterator[str]:
-    """Yield a sentence for whatever is wrong with a list of all runs of one ID."""
+    """Yield a message for each error in a list of all runs of one ID."""
     for row in rows:
         run = f"{row.id}/{row.ordinal}"
         said = facts.attributes.get(run)
@@ -25,12 +25,12 @@ def mislisted(
             yield f"{run} is listed, and its start is not durable"
             continue
         is_newest = row.ordinal == past.newest
-        # A run that began later may be told of as of any moment since.
+        # A run that started after the request may be shown in any of its states.
         since = past.changes if is_newest else len(said) if row.ordinal < past.newest else 1
         if row.attributes not in said[since - 1 :]:
-            yield f"{run} is listed with {row.attributes}; since the question it had {said}"
+            yield f"{run} is listed with {row.attributes}; since the request it had {said}"
         is_over = row.ordinal < past.newest or (is_newest and past.closed)
         if is_over and row.status is RunStatus.RUNNING:
-            yield f"{run} is listed as running, and had ended before the question"
+            yield f"{run} is listed as running, but had ended before the request"
     if past.newest and past.newest not in {row.ordinal for row in rows}:
-        yield f"{workflow_id}/{past.newest} was there before the question, and is not listed"
+        yield f"{workflow_id}/{past.newest} existed before the request, but is not listed"

@@ -1,4 +1,4 @@
-"""A message between runs is in both journals or in none: they share one atomic group."""
+"""Check that a message between runs is in both journals or in neither."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ if TYPE_CHECKING:
 
 
 def torn_messages(facts: Facts) -> Iterator[str]:
-    """Yield a sentence for each message that only one of its two runs knows of."""
+    """Yield a violation for each message that only its sender or only its receiver recorded."""
     received = {signal_id for _, signal_id in facts.signals}
     for key, completed in facts.completed.items():
         scheduled = facts.scheduled.get(key)
         if scheduled is None or scheduled.op != OpKind.MESSAGE:
             continue
         if completed.outcome == Outcome.VALUE and key not in received:
-            yield f"message {key} was sent and nobody has received it"
+            yield f"message {key} was sent but never received"
     for run, signal_id in facts.signals:
         sender, _, position = signal_id.rpartition("/")
         if not (position.isdecimal() and sender in facts.started):

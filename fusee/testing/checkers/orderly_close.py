@@ -1,4 +1,4 @@
-"""After an orderly close, whatever functions brought before it is recorded."""
+"""Check that a clean close records the outcome of every step function that had finished."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ if TYPE_CHECKING:
 
 
 def unrecorded(facts: Facts, ended: Iterable[tuple[str, int]]) -> Iterator[str]:
-    """Yield a sentence for each call whose end the log does not know.
+    """Yield a message for each finished call whose outcome is not in the log.
 
-    `ended`: key and attempt of each call of the life whose function came to its end. A run
-    that was ended from outside takes no results any more.
+    `ended` has the key and attempt of each call that finished in this process. Runs that have
+    already ended are skipped, because they take no more results.
     """
     for key, attempt in ended:
         if key.rpartition("/")[0] in facts.closed:

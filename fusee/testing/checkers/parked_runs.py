@@ -1,4 +1,4 @@
-"""What a run store says of parked runs, for checkers that ask after every iteration."""
+"""A cache of the run store's parked runs, for checkers that run after every iteration."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _answers: WeakKeyDictionary[RunIndex, tuple[int, list[Due]]] = WeakKeyDictionary
 def stored_dues(index: RunIndex) -> list[Due]:
     """Return all parked runs that have a timer, earliest first, as of `applied_op` or later.
 
-    SQLite is asked once a transaction: asking each time was a tenth of a seed.
+    SQLite is queried once per transaction. Querying every time took a tenth of a seed's time.
     """
     answer = _answers.get(index)
     if answer is None or answer[0] != index.applied_op:

@@ -1,7 +1,7 @@
-"""The engine in memory equals the engine rebuilt from the durable log.
+"""Check that the engine's state in memory equals the state rebuilt from the durable log.
 
-Asked while nothing is uncommitted: then every record that memory rests on is on the disk, in
-the same order, and a process that opened the disk now would know of the same runs.
+The check runs while nothing is uncommitted. Every record that memory depends on is then on the
+disk, in the same order, and a process that opened the disk would know the same runs.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def table_of(batches: Iterable[Batch]) -> RunTable:
-    """Return what a log makes of its batches, from the first on, without a run store."""
+    """Build a run table from all batches of a log, without a run store."""
     recovery = Recovery(SHARD_COUNT)
     for batch in batches:
         recovery.apply(batch)
@@ -29,9 +29,9 @@ def table_of(batches: Iterable[Batch]) -> RunTable:
 
 
 def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
-    """Compare runs and requests. To ask for a request brings a parked run back to memory.
+    """Compare runs and request IDs. Looking up a request loads a parked run into memory.
 
-    Runs that are `over` may be gone: only a run store deletes what is past its retention.
+    The runs in `over` may be missing, because only a run store deletes expired runs.
     """
     compared = compare_runs(table, other, over)
     for run in other.all():
@@ -45,7 +45,7 @@ def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comp
 
 
 def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
-    """Compare each run of a table with what a log has made of it. Changes nothing."""
+    """Compare each run of a table with its counterpart rebuilt from the log. Changes nothing."""
     rebuilt = {_key(run): run for run in other.all()}
     live = {_key(run): run for run in table.all()}
     compared = Compared(len(live.keys() & rebuilt.keys()))

@@ -1,18 +1,18 @@
-"""The recoverability oracle: what must the next opening of this directory say?
+"""The recovery oracle, which predicts the result of the next opening of a directory.
 
-Decided from what was written and what the platters hold now, byte for byte, without asking
-the code that opens. `forecast` is asked before the opening; `fusee.testing.checkers.reopen_result`
-compares.
+It compares what was written with what the disk holds now, byte for byte, without using the recovery
+code. Call `forecast` before the opening; `fusee.testing.checkers.reopen_result` then compares the
+prediction with the result.
 
-    must_refuse     opening would lose, or put at risk, what was acknowledged
-    may_refuse      something is damaged of which the product cannot know whether it matters
-    neither         it must open
+    must_refuse     opening would lose acknowledged data, or put it at risk
+    may_refuse      there is damage, and Fusee cannot know whether it matters
+    neither         the log must open
 
-The rules of one disk alone (docs/internals/log.md): k is the first
-batch of the chain that is not there whole.
+The rules for a standalone log (docs/internals/log.md), where k is the first batch of the chain that
+is not intact:
 
-    a later whole envelope, or the superblock, says that k was durable   -> must refuse
-    otherwise the log may end before k, and if k was acknowledged that is said loudly
+    a later intact envelope, or the superblock, says that k was durable   -> must refuse
+    otherwise the log may end before k, but must report this if k was acknowledged
 """
 
 from __future__ import annotations
@@ -34,23 +34,23 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """What an opening may say. Empty strings stand for "no reason"."""
+    """The allowed results of an opening. An empty string means that there is no such reason."""
 
     must_refuse: str = ""
     may_refuse: str = ""
     op_min: int = 0
-    """The head is not before this op."""
+    """The recovered log must reach at least this op."""
     dropped_to: int = 0
-    """Up to here batches were acknowledged that may be dropped, if that is said loudly."""
+    """Acknowledged batches up to this op may be dropped, if the opening reports it."""
     may_drop_silently: bool = False
-    """The disk lied about the last frame: it looks as if it had never been written."""
+    """The disk lost the write of the last frame, so the frame looks as if it was never written."""
     must_be_certain: bool = False
-    """Nothing is damaged, so nothing is in doubt."""
+    """Nothing is damaged, so the end of the log must not be in doubt."""
     stored: SuperblockVersion | None = None
 
 
 def forecast(disk: Disk, written: Written) -> Forecast:
-    """Return what opening this disk must and may say."""
+    """Predict the allowed results of opening this disk."""
     stored, doubt = _superblock(disk, written)
     if stored is None:
         return Forecast(must_refuse=doubt)
@@ -74,7 +74,7 @@ def forecast(disk: Disk, written: Written) -> Forecast:
 
 
 def copies_held(disk: Disk, written: Written, sequence: int) -> int:
-    """Return how many sound copies of one update the platters hold."""
+    """Return how many intact copies of one superblock update are on the disk."""
     return sum(stored.sequence == sequence for stored in _sound_copies(disk, written))
 
 
@@ -86,14 +86,14 @@ def _sound_copies(disk: Disk, written: Written) -> list[SuperblockVersion]:
     for index in range(sb.COPY_COUNT):
         offset = sb.copy_offset(index)
         meant_for, stored = written.copies.get(file.held(offset, BLOCK_SIZE), (-1, None))
-        # A copy that landed in another's place is no copy.
+        # A copy that was misdirected into another copy's position does not count.
         if stored is not None and meant_for == index and file.can_read(offset, BLOCK_SIZE):
             sound.append(stored)
     return sound
 
 
 def _superblock(disk: Disk, written: Written) -> tuple[SuperblockVersion | None, str]:
-    """Return the superblock that an opening must use, and why it may not, or why there is none."""
+    """Return the superblock that an opening must use, and a reason to refuse, if there is one."""
     if sb.FILE not in disk.names:
         return None, "the superblock is gone"
     sound = _sound_copies(disk, written)
@@ -124,7 +124,7 @@ def _segments(disk: Disk, stored: SuperblockVersion) -> tuple[dict[int, File], s
         if (number := segment_number(name)) is not None and number >= base
     }
     if not files and stored.superblock.boot_count == 0:
-        return files, ""  # A format that a crash cut short; it is finished by the opening.
+        return files, ""  # A crash interrupted the formatting, and the opening finishes it.
     newest = max([base, stored.superblock.segment_max, *files])
     for number in range(base, newest + 1):
         if number not in files:
@@ -133,7 +133,7 @@ def _segments(disk: Disk, stored: SuperblockVersion) -> tuple[dict[int, File], s
 
 
 def _headers(files: dict[int, File], written: Written) -> tuple[str, str]:
-    """Return why the headers of segments must, and why they may, keep the log shut."""
+    """Return why the segment headers must cause a refusal, and why they may."""
     may = ""
     for number, file in files.items():
         known = written.headers.get(file.number)
@@ -156,7 +156,7 @@ def _headers(files: dict[int, File], written: Written) -> tuple[str, str]:
 
 
 def _spares(disk: Disk, written: Written, stored: SuperblockVersion) -> str:
-    """Say which spare or segment was made ready in a later boot than the superblock knows."""
+    """Return a reason if a spare or segment is from a later boot than the superblock knows."""
     newest = stored.superblock.seq_floor + SEQ_GAP
     for name, file in disk.names.items():
         first_seq = written.first_seqs.get(file.number, 0)
@@ -177,7 +177,7 @@ def _chain(
     *,
     is_sound: bool,
 ) -> Forecast:
-    """Follow the chain to the first frame that is not there whole, and look for witnesses."""
+    """Follow the chain to the first damaged frame, and look for proof that it was durable."""
     superblock = stored.superblock
     if _is_newer(frames, superblock, files):
         return Forecast(must_refuse="the superblock is older than the log", stored=stored)
@@ -204,7 +204,7 @@ def _chain(
     if witness:
         return Forecast(must_refuse=f"op {head + 1} is damaged, and {witness}", stored=stored)
     return Forecast(
-        # What a dead boot left says the truth of its own life; the op may have been taken since.
+        # A frame left by an earlier boot was true then, but its op may have been reused since.
         may_refuse=may
         or _witness(remains, files, head + 1)
         or _left_behind(frames, broken, remains, files, superblock.base, head + 1)
@@ -247,10 +247,9 @@ def _witness(later: list[FrameWritten], files: dict[int, File], op: int) -> str:
 
 
 def _next_batch(rest: list[FrameWritten], files: dict[int, File], op: int) -> str:
-    """Say where the very next batch lies whole, if only damaged seals lie before it.
+    """Return the location of the next batch if it is intact and only damaged seals precede it.
 
-    If the first of them looks as if it had never been written, the disk has lied, and the log
-    may end there.
+    If the first seal looks unwritten, the disk has lost a write, and the log may end there.
     """
     if not rest or rest[0].batch_op or _looks_unwritten(rest[0], files):
         return ""
@@ -265,15 +264,15 @@ def _left_behind(
     base: LogBase,
     op: int,
 ) -> str:
-    """Say where a batch of a dead boot lies that may be taken for the next one.
+    """Return the location of an earlier boot's batch that could be mistaken for the next one.
 
-    Only behind a damaged place of which nobody can tell whether a batch lay there or a seal.
+    This applies only after damage that could have been either a batch or a seal.
     """
     segment, place = _end_of(frames[:broken], base)
     if broken < len(frames):
         frame = frames[broken]
         segment = frame.segment
-        # What lay there before proves that it is older only if its tag was sound, too.
+        # The previous content proves that it is older only if its tag was intact too.
         if frame.batch_op and frame.has_envelope(files[segment]):
             return ""
     elif segment not in files or not files[segment].has_damage(place, BLOCK_SIZE):
@@ -283,7 +282,7 @@ def _left_behind(
 
 def _whole_batch(frames: list[FrameWritten], segment: int, files: dict[int, File], op: int) -> str:
     for frame in frames:
-        # In another segment it is not told from one that did not fit where the damage is.
+        # In another segment, it looks like a batch that did not fit at the damaged position.
         is_here = frame.segment == segment and frame.batch_op == op
         if is_here and frame.has_envelope(files[segment]):
             return f"the next batch lies whole in segment {segment} at {frame.offset}"
@@ -291,9 +290,9 @@ def _whole_batch(frames: list[FrameWritten], segment: int, files: dict[int, File
 
 
 def _end_of(frames: list[FrameWritten], base: LogBase) -> tuple[int, int]:
-    """Return the segment and the byte where what is whole ends.
+    """Return the segment and offset where the intact frames end.
 
-    The next frame may not have fitted there, and nobody but the writer knows.
+    The next frame may not have fitted there; only the writer knew.
     """
     if not frames:
         return base.segment, base.offset
@@ -303,7 +302,7 @@ def _end_of(frames: list[FrameWritten], base: LogBase) -> tuple[int, int]:
 def _unreadable_behind(
     files: dict[int, File], frames: list[FrameWritten], broken: int, base: LogBase
 ) -> str:
-    """Say where a unit cannot be read behind the end of what is whole."""
+    """Return the location of an unreadable unit after the intact frames, if there is one."""
     segment, block = _end_of(frames[:broken], base)
     for number, file in sorted(files.items()):
         for unit in sorted(file.unreadable):

@@ -1,6 +1,6 @@
-"""What an opening said, held against the oracle and against what the outside world was told.
+"""Compare the result of an opening with the oracle's forecast and the acknowledged batches.
 
-Returns sentences; none means that every promise was kept.
+Each check returns one message per violation.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ def check_opened(
 ) -> list[str]:
     """Check an opening that succeeded.
 
-    `known` are all batches that were ever to be in this log, the first one of op 1; behind
-    the acknowledged ones one that was in flight. `seq_max` is the highest local_seq written.
+    `known` lists every batch that was written to this log, from op 1: the acknowledged ones, then
+    one that was in flight. `seq_max` is the highest local_seq written.
     """
     if forecast.must_refuse:
         return [f"opened, though {forecast.must_refuse}"]
@@ -48,17 +48,17 @@ def check_opened(
 
 
 def _check_batches(found: Sequence[Batch], known: Sequence[Batch], base_op: int) -> list[str]:
-    """Nothing that was never written, nothing out of order, and every byte as it was."""
+    """Check that the recovered batches are the written ones, in order and byte for byte."""
     for op, batch in enumerate(found, start=base_op + 1):
         if batch.op != op:
             return [f"batch {batch.op} was handed out where {op} comes next"]
         if op > len(known) or batch.data != known[op - 1].data:
-            return [f"batch {op} was never written so"]
+            return [f"batch {op} differs from what was written"]
     return []
 
 
 def _check_head(forecast: Forecast, recovered: RecoveryReport, head: int) -> list[str]:
-    """Nothing acknowledged is gone, unless its damage was said loudly and nothing proved it."""
+    """Check that no acknowledged batch is gone, except damaged ones that were reported."""
     end = recovered.end
     if end.op != head:
         return [f"the log ends at op {end.op}, but handed out batches up to {head}"]
@@ -81,7 +81,7 @@ def _check_head(forecast: Forecast, recovered: RecoveryReport, head: int) -> lis
 
 
 def _check_superblock(forecast: Forecast, recovered: RecoveryReport, seq_max: int) -> list[str]:
-    """The promises are those stored, and the new boot is above everything before it."""
+    """Check that the superblock keeps its promises, and the new boot follows all earlier ones."""
     booted, end = recovered.superblock, recovered.end
     stored = forecast.stored
     assert stored is not None
@@ -99,7 +99,7 @@ def _check_superblock(forecast: Forecast, recovered: RecoveryReport, seq_max: in
         wrong.append("group time went back")
     unknown = before.unknown if before.unknown and before.unknown.last_op > end.op else None
     if not end.is_certain:
-        # An older doubt about a later batch stays one.
+        # An earlier doubt about a later batch remains.
         older_op = unknown.last_op if unknown is not None and unknown.last_op > end.op + 1 else 0
         unknown = UncertainOps(end.op + 1, before.log_view, older_op)
     if booted.unknown != unknown:
@@ -108,7 +108,7 @@ def _check_superblock(forecast: Forecast, recovered: RecoveryReport, seq_max: in
 
 
 def promises(superblock: Superblock) -> tuple[object, ...]:
-    """Return what no opening may change."""
+    """Return the superblock fields that an opening must not change."""
     return (
         superblock.group_id,
         superblock.incarnation,

@@ -1,6 +1,6 @@
-"""A replay gives each step what the first run gave it, where no code has changed meanwhile.
+"""Check that replaying unchanged code gives each step the same arguments as the first time.
 
-The function would not notice: it gets the arguments that were recorded (ST-2).
+The step function would not notice a difference, because it gets the recorded arguments (ST-2).
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 
 def given_anew(step: StepContext) -> Iterator[str]:
-    """Yield a sentence if the code has given a step with effects other arguments than before."""
-    assert isinstance(step, Attempt), "asked inside of a step's function"
+    """Yield a message if a replay gave a step with side effects different arguments."""
+    assert isinstance(step, Attempt), "must be called inside a step function"
     given = step.op.given
     if given is not None:
-        yield f"step {step.key} was recorded with other arguments than {given!r}, its replay's"
+        yield f"the replay gave step {step.key} the arguments {given!r}, not the recorded ones"

@@ -1,4 +1,4 @@
-"""Nothing of a run that has ended stays behind: every armed timer belongs to an open run."""
+"""Check that every armed timer belongs to an open run."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
 
 
 def leftover_timers(core: Core) -> Iterator[str]:
-    """Yield a sentence for each armed timer that no open run knows of."""
+    """Yield a message for each armed timer that no open run owns."""
     only_stored: list[TimerKey] = []
     for key in sorted(core.timers.live):
         if key.position == LOOK_POSITION:
-            continue  # The engine's own.
+            continue  # The engine's own timer.
         run = core.table.remembered(key.workflow_id)
-        if run is None:  # It must not come back to memory for being looked at.
+        if run is None:  # The check must not load the run into memory.
             only_stored.append(key)
         elif not (
             isinstance(run, RunState) and run.is_open and run.timers.get(key.position) == key
@@ -33,4 +33,4 @@ def leftover_timers(core: Core) -> Iterator[str]:
 
 
 def _armed_for_nobody(key: TimerKey) -> str:
-    return f"a timer of {key.workflow_id}/{key.ordinal}/{key.position} is armed for nobody"
+    return f"a timer of {key.workflow_id}/{key.ordinal}/{key.position} belongs to no open run"

@@ -1,4 +1,4 @@
-"""Timers end once, and never before they are due."""
+"""Check that no timer fires before it is due."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
 
 def early_timers(facts: Facts) -> Iterator[str]:
-    """Yield a sentence for each sleep or timeout that ended before its time.
+    """Yield a message for each sleep or timeout that ended early.
 
-    That none ends twice is checked where facts are collected: nothing completes twice.
+    `Facts` checks that no operation, including a timer, completes twice.
     """
     for key, completed in facts.completed.items():
         scheduled = facts.scheduled.get(key)
@@ -23,7 +23,7 @@ def early_timers(facts: Facts) -> Iterator[str]:
             yield f"{key} has an outcome and was never scheduled"
             continue
         ends_by_time = scheduled.op == OpKind.SLEEP or completed.outcome == Outcome.TIMED_OUT
-        is_over = completed.outcome != Outcome.FAILURE  # A cancelled sleep ends when it likes.
+        is_over = completed.outcome != Outcome.FAILURE  # A cancelled sleep may end at any time.
         if ends_by_time and is_over and scheduled.due_us > completed.at_us:
             early_us = scheduled.due_us - completed.at_us
             yield f"timer {key} ended {early_us} us before it was due"

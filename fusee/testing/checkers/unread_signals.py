@@ -1,7 +1,7 @@
-"""What a run has not read in memory is what it has not read by its records.
+"""Check that a run's unread signals in memory are those that its records show as unread.
 
-A signal that memory takes for read is lost to the run, and no record says so: the log is in
-order, and a wait goes on for ever or ends by its timeout.
+If memory wrongly treats a signal as read, the run loses it. The log shows no error, and a wait
+blocks forever or times out.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Every open run has something that can wake it: no wake-up is ever lost.
+"""Check that every open run has something that can wake it.
 
-Asked while the process is idle. Then everything that could go on by itself has done so, and
-each run waits for a function that runs, for a timer that is armed, for a signal it is listed
-for, or for a person (held). A run that waits for nothing waits for ever.
+The check runs while the process is idle. Each run must then be waiting for a running step, an armed
+timer, a signal for which it is registered, or an operator (it is held). Any other run would wait
+forever.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from fusee.record.kinds import OpKind
 from fusee.testing.checkers.parked_runs import stored_dues
 
 STORED_MAX = 20
-"""How many of the runs that only the store has are looked at."""
+"""How many of the runs that are only in the run store are checked."""
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def forgotten(core: Core) -> Iterator[str]:
-    """Yield a sentence for each run, or operation of one, that nothing can wake."""
+    """Yield a message for each run or operation that nothing can wake."""
     if core.draining:
         return
     in_memory = core.table.open_runs()
@@ -40,17 +40,17 @@ def forgotten(core: Core) -> Iterator[str]:
                 yield from _overslept(core, Due(due_us, run.shard, run.workflow_id, run.ordinal))
             continue
         if program is None:
-            yield f"run {run.key} is open, not held and not in memory, and nobody will load it"
+            yield f"run {run.key} is open, not held and not in memory, and nothing will load it"
             continue
         if run.inbox:
-            yield f"run {run.key} has outcomes that nobody hands over"
+            yield f"run {run.key} has outcomes that will never be delivered"
         for op in program.pending.values():
             if not _can_wake(run, op):
                 yield f"{run.key}/{op.position} ({op.kind.name.lower()} {op.name!r}) is forgotten"
 
     if core.table.open_count == len(in_memory):
-        return  # None is only stored.
-    # Of these the store may be behind; also of an older run, whose ID has lost its newest one.
+        return  # All open runs are in memory.
+    # The store may be out of date for these runs, and for an ID whose newest run was deleted.
     known = {(run.workflow_id, int(run.ordinal)) for run in core.table.in_memory()}
     for due in stored_dues(core.table.index)[:STORED_MAX]:
         key = due.workflow_id, due.ordinal
@@ -59,7 +59,7 @@ def forgotten(core: Core) -> Iterator[str]:
 
 
 def _overslept(core: Core, due: Due) -> Iterator[str]:
-    """Yield a sentence if nobody wakes a parked run when it is due."""
+    """Yield a message if no timer will wake a parked run when it is due."""
     armed = core.timers.live
     if TimerKey(*due, PARKED_POSITION) in armed:
         return
@@ -74,12 +74,12 @@ def _can_wake(run: RunState, op: PendingOp) -> bool:
         assert run.signals is not None
         assert run.program is not None
         if run.program.continued_at is not None:
-            # It gets no signal (CN-6): its run needs something else, or is held (CN-7).
+            # This wait gets no signal (CN-6). The run needs another operation, or is held (CN-7).
             if not op.due_us:
                 others = run.program.pending.values()
                 return any(other.kind is not OpKind.WAIT or other.due_us for other in others)
         elif run.signals.unread.get(op.name):
-            return False  # It is there, and nobody hands it over.
+            return False  # The signal has arrived, but is not being delivered.
         if op not in run.signals.waiting.get(op.name, ()):
             return False  # A signal would not find it, though its timeout might.
         return not op.due_us or op.position in run.timers

@@ -1,11 +1,10 @@
-"""What one directory was given to keep: every frame, superblock and segment header, as handed over.
+"""Record every frame, superblock and segment header that is written to one directory.
 
-Fed by a device, before any fault has its way. It is the ground truth of the other checkers:
-whether a place holds what was written there is a comparison of bytes, and needs no opinion
-of the code that is being checked.
+A device reports each write before faults are applied. This record is the ground truth of the
+recovery oracle: damage is found by comparing bytes, without using the code under test.
 
-Only frames that are in force are kept. A recovery says how far the chain goes; what lies
-behind its end is dropped (`accept`), and so are frames of a segment that becomes a spare.
+Only frames that are still part of the log are kept. Frames after the end that a recovery found are
+dropped (`accept`), and so are the frames of a segment that becomes a spare.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
 
 _REMAINS_MAX: Final = 50
 HEADER_BYTES: Final = 96
-"""What counts of a segment header's block; the rest is padding."""
+"""The significant bytes of a segment header's block; the rest is padding."""
 
 
 class FrameWritten:
@@ -45,9 +44,9 @@ class FrameWritten:
         self.before = write.before
         self.envelope = envelope
         self.done_op = done_op
-        """What had been reported durable before it: what the frame has to say of that."""
+        """The highest op that was reported durable before this frame; the frame must say so."""
         self.is_done = False
-        """Reported as durable: what it carries may have been acknowledged."""
+        """Whether it was reported as durable, so that its batch may have been acknowledged."""
 
     @property
     def batch_op(self) -> int:
@@ -66,9 +65,9 @@ class FrameWritten:
         ]
 
     def damaged_units(self, file: File) -> list[int]:
-        """Return the units that do not read as written, as far as anything depends on them.
+        """Return the units that differ from what was written, or are unreadable.
 
-        The zeros behind the content are covered by no hash, and no matter.
+        The zero padding after the content is not covered by a hash, and is ignored.
         """
         content_bytes = ENVELOPE_SIZE + self.envelope.body_bytes
         damaged: list[int] = []
@@ -86,7 +85,7 @@ class FrameWritten:
         return damaged
 
     def has_envelope(self, file: File) -> bool:
-        """Whether its first unit can be read as written: enough to be a witness."""
+        """Whether its envelope is intact, so that the frame can prove earlier batches durable."""
         there = file.held(self.offset, UNIT_SIZE)
         return (
             there[:ENVELOPE_SIZE] == self.data[:ENVELOPE_SIZE]
@@ -95,7 +94,7 @@ class FrameWritten:
         )
 
     def looks_unwritten(self, file: File) -> bool:
-        """Whether a unit holds what lay there before: no proof can tell that from torn."""
+        """Whether a damaged unit has its old content, which looks exactly like a torn write."""
         return any(
             file.unit(self.offset // UNIT_SIZE + unit)
             == self.before[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE]
@@ -104,25 +103,25 @@ class FrameWritten:
 
 
 class Written:
-    """A watcher of devices that remembers what one directory was given."""
+    """A device watcher that records the writes to one directory."""
 
     def __init__(self) -> None:
         self.frames: list[FrameWritten] = []
-        """In force, in the order of the chain; the last one may not be done."""
+        """The frames of the log, in chain order. The last one may not be durable."""
         self.remains: list[FrameWritten] = []
-        """No longer in force, but perhaps still on the platters; the newest ones."""
+        """The newest frames that were dropped from the log, but may still be on the disk."""
         self.copies: dict[bytes, tuple[int, SuperblockVersion]] = {}
-        """Every block that was ever meant to be a copy of the superblock, and which."""
+        """Every block that was written as a superblock copy -> its index and content."""
         self.headers: dict[int, set[bytes]] = {}
         """Number of the file -> every header that it was meant to have."""
         self.first_seqs: dict[int, int] = {}
-        """Number of the file -> above which local_seq its newest life begins."""
+        """File number -> the local_seq above which the frames of its latest use begin."""
         self.sizes: dict[int, int] = {}
-        """Number of the file -> with how many bytes it was made."""
+        """File number -> its size at creation."""
         self.sequence_max = 0
-        """Of the superblocks."""
+        """The highest sequence number of any superblock."""
         self.seq_max = 0
-        """Highest local_seq that any frame ever had, in force or not."""
+        """The highest local_seq of any frame, including dropped ones."""
         self._creating: bytes = b""
         self._open: dict[InFlight, FrameWritten] = {}
 
@@ -141,15 +140,15 @@ class Written:
 
     @property
     def done_op(self) -> int:
-        """Highest op that was reported durable and is in force, 0 if none is."""
+        """The highest op of the log that was reported durable, or 0."""
         done = (frame.batch_op for frame in reversed(self.frames) if frame.is_done)
         return next(filter(None, done), 0)
 
     def accept(self, last_hash: bytes) -> bool:
-        """Note that a recovery accepted the chain up to one envelope, and nothing behind it.
+        """Record that a recovery ended the log at the envelope with this hash.
 
-        Says whether that frame is in force; if not, none is any more. What was in flight and
-        is accepted is durable now.
+        Return whether the log has such a frame; if not, all frames are dropped. An accepted frame
+        that was in flight is now durable.
         """
         self._open.clear()
         hashes = [frame.envelope.hash for frame in self.frames]
@@ -161,7 +160,7 @@ class Written:
         return count > 0
 
     def add_remains(self, write: InFlight) -> None:
-        """Remember a frame that is put there as if a dead boot had left it."""
+        """Record a frame that a test plants as if an earlier boot had left it."""
         number = segment_number(write.name)
         assert number is not None, write.name
         envelope = decode_envelope(write.data[:UNIT_CONTENT])
@@ -196,7 +195,7 @@ class Written:
         self.first_seqs[number] = decode_header(data).first_seq
 
     def completed(self, write: InFlight) -> None:
-        """A write is reported as durable."""
+        """Mark a frame as durable."""
         frame = self._open.pop(write, None)
         if frame is not None:
             frame.is_done = True
@@ -216,7 +215,7 @@ class Written:
         self.sizes[file.number] = len(file.image)
 
     def renaming(self, old: str, new: str, file: File) -> None:
-        """Forget the frames of a segment that becomes a spare: the base has passed them."""
+        """Drop the frames of a segment that becomes a spare, because they were trimmed."""
         if spare_number(new) is not None:
             self.remains = [frame for frame in self.remains if frame.file != file.number]
             self.frames = [frame for frame in self.frames if frame.file != file.number]

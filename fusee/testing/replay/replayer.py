@@ -1,10 +1,4 @@
-"""`Replayer`: does new code still fit the journals that old code has written?
-
-    Replayer([checkout], hash_seeds=3).replay_dir("tests/journals").raise_if_different()
-
-A directory is an engine's, such as a copy of production's. It is only read. Each hash seed is a
-process of its own, since the order of a set of strings differs from process to process.
-"""
+"""`Replayer`, which checks that new code can replay the journals that old code wrote."""
 
 from __future__ import annotations
 
@@ -27,42 +21,64 @@ _TOLD_MAX = 20
 
 @dataclass(frozen=True)
 class Replays:
-    """What a replay of a directory has found."""
+    """The result of `Replayer.replay_dir`."""
 
     directory: str
     same: int
-    """How many runs the code replays as they were recorded, under every hash seed."""
+    """The number of runs that replayed as recorded, under every hash seed."""
     different: dict[str, str]
-    """Runs it does not, by key: the text says at which operation and what differs."""
+    """The runs that did not, by run key. Each text names the operation and the difference."""
     without_code: tuple[str, ...]
-    """Runs of workflows or versions that were not given, which were not replayed."""
+    """Keys of the runs that were skipped, because their workflow or version was not given."""
 
     def raise_if_different(self) -> None:
-        """Raise AssertionError when a run differs, and when there was nothing to replay."""
+        """Check the result in a test.
+
+        Raises:
+            AssertionError: A run did not replay as recorded, or there was no run to replay.
+        """
         if self.different:
             texts = list(self.different.values())
             more = f"\n\nand {len(texts) - _TOLD_MAX} more" if len(texts) > _TOLD_MAX else ""
             count = len(texts) + self.same
             raise AssertionError(
-                f"{len(texts)} of {count} runs in {self.directory} do not fit the code:\n\n"
+                f"{len(texts)} of {count} runs in {self.directory} do not match the code:\n\n"
                 + "\n\n".join(texts[:_TOLD_MAX])
                 + more
             )
         if not self.same:
-            others = f"; {len(self.without_code)} runs are of others" if self.without_code else ""
+            others = (
+                f"; {len(self.without_code)} runs belong to other workflows or versions"
+                if self.without_code
+                else ""
+            )
             raise AssertionError(f"{self.directory} has no run of these workflows{others}")
 
 
 class Replayer:
-    """Replays journals with the given workflows, in processes of their own.
+    """Checks that workflow code can replay recorded journals. No step is called.
 
-    hash_seeds: under how many values of PYTHONHASHSEED. Raises TypeError for what is no
-    workflow, ValueError for workflows that another process cannot import.
+    ```python
+    Replayer([checkout], hash_seeds=3).replay_dir("tests/journals").raise_if_different()
+    ```
+
+    Each replay runs in a subprocess with its own `PYTHONHASHSEED`. Several hash seeds find code
+    that depends on the order of a set of strings, which differs between processes.
+
+    Args:
+        workflows: The workflows to replay. Each must be defined at the top level of an importable
+            module.
+        hash_seeds: How many values of `PYTHONHASHSEED` to try.
+
+    Raises:
+        TypeError: `workflows` is not a list of workflows.
+        ValueError: A subprocess could not import a workflow, or `hash_seeds` is not a positive
+            integer.
     """
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]], *, hash_seeds: int = 1) -> None:
         if type(hash_seeds) is not int or hash_seeds < 1:
-            raise ValueError(f"hash_seeds={hash_seeds!r}: a whole number of at least 1")
+            raise ValueError(f"hash_seeds={hash_seeds!r}: expected an integer of at least 1")
         given: Any = workflows
         if isinstance(given, Workflow) or not isinstance(given, Iterable):
             raise TypeError(f"Replayer takes a list of workflows, not {given!r}")
@@ -71,10 +87,18 @@ class Replayer:
         self._places = [_place_of(workflow) for workflow in registry]
 
     def replay_dir(self, directory: str | os.PathLike[str]) -> Replays:
-        """Replay every run of an engine's directory, open or finished; nothing is changed.
+        """Replay every open and finished run in an engine's data directory.
 
-        Raises `DirectoryRefused` when there is none, `AcknowledgedDataLost` when it is damaged,
-        RuntimeError with the process's words when one fails otherwise.
+        Args:
+            directory: The data directory, for example a copy from production. It is only read.
+
+        Returns:
+            Which runs replayed as recorded, and how the others differ.
+
+        Raises:
+            DirectoryRefused: The path is not an engine's data directory.
+            AcknowledgedDataLost: The directory is corrupt.
+            RuntimeError: A replay subprocess failed. The message contains its error output.
         """
         from fusee.offline.directory import check_directory
 
@@ -100,8 +124,8 @@ def _place_of(workflow: Workflow[Any, Any]) -> tuple[str, str]:
         except (ImportError, LookupError):
             pass
     raise ValueError(
-        f"Replayer imports workflow {workflow.name!r} in other processes, which do not find it as "
-        f"{module}.{name}; define it at the top of a module that can be imported"
+        f"Replayer imports workflow {workflow.name!r} in subprocesses, but it cannot be found "
+        f"as {module}.{name}; define it at the top of a module that can be imported"
     )
 
 
@@ -120,6 +144,6 @@ def _replay(task: Task, hash_seed: int) -> Replayed:
 
 
 def _pythonpath() -> str:
-    """Return where Fusee itself is found; the rest of the path comes with the task."""
+    """Return a PYTHONPATH that finds Fusee. The rest of `sys.path` is sent with the task."""
     ours = str(Path(__file__).parents[3])
     return os.pathsep.join(filter(None, (ours, os.environ.get("PYTHONPATH"))))

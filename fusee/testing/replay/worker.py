@@ -1,11 +1,7 @@
-"""Replaying journals without an engine: does this code still do what they recorded?
+"""The subprocess that `Replayer` starts for each hash seed. It replays every run of a directory.
 
-    Replayer ── starts, once a hash seed ── python -m fusee.testing.replay.worker ── reads the
-    directory,
-                                                                              replays every run
-
-The runs are replayed by the engine's own code on a log that nobody writes: no step runs, no timer
-fires, and nothing of the directory is changed.
+The engine's own code replays the runs, on an in-memory log. No step runs, no timer fires, and the
+directory is not changed.
 """
 
 from __future__ import annotations
@@ -43,7 +39,7 @@ _ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CONTINUED)
 
 
 class Task(msgspec.Struct, frozen=True):
-    """What a process is to replay. A workflow is its module and its qualified name."""
+    """The subprocess's input. Each workflow is given by its module and qualified name."""
 
     directory: str
     workflows: list[tuple[str, str]]
@@ -51,27 +47,27 @@ class Task(msgspec.Struct, frozen=True):
 
 
 class Replayed(msgspec.Struct):
-    """What became of it."""
+    """The subprocess's output."""
 
     same: int = 0
     different: dict[str, str] = {}
-    """Why, by the run's key."""
+    """The difference, by run key."""
     without_code: list[str] = []
     """Runs of workflows that were not given."""
 
 
 class NothingRuns:
-    """`fusee.engine.program.Steps`: a replay runs no step."""
+    """A step executor for replays, which starts no step."""
 
     def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
         """Start nothing."""
         return None
 
     def cancel(self, token: object) -> None:
-        """Nothing was started."""
+        """Do nothing, because no step was started."""
 
     def cut_off(self) -> None:
-        """Nothing was started."""
+        """Do nothing, because no step was started."""
 
 
 class Replay:
@@ -111,14 +107,14 @@ class Replay:
         return result
 
     def _one(self, found: RunState | Finished) -> tuple[str, str]:
-        """Return why a run is held, as a word and a text; both empty when it is not."""
+        """Replay one run. Return the reason and message if it differs, else two empty strings."""
         core, self._program = self._core, None
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         core.queue(run)
         while core.ready:
             run_turns(core, 1)
             if run.program is not None and run.program.machine.history is None:
-                break  # From here on the code would do what it has never done.
+                break  # The journal is exhausted; further turns would be new work.
         if run.held is not None:
             return run.held.reason, run.held.text
         text = self._goes_on(run)
@@ -128,7 +124,7 @@ class Replay:
         return "", text
 
     def _goes_on(self, run: RunState) -> str:
-        """Say so when the recorded code had ended where this code goes on."""
+        """Return a message if the recorded run had ended where this code continues."""
         if run.closed_status not in _ENDED_BY_CODE or self._program is None:
             return ""
         if self._program.ending is not None:
@@ -136,8 +132,8 @@ class Replay:
         ended = Status(run.closed_status).name.lower()
         return (
             f"run {run.key} {ended} after operation {self._program.machine.position} of its "
-            "journal, but the code goes on: an operation was added at the end; register the old "
-            "code under its version"
+            "journal, but the code continues: an operation was added at the end; register "
+            "the old code under its version"
         )
 
 
@@ -153,15 +149,15 @@ def workflow_at(module: str, qualname: str) -> Workflow[Any, Any]:
 
 
 def _nothing() -> None:
-    """Nobody is woken."""
+    """Ignore a wake-up; the replay drives the turns itself."""
 
 
 def _nobody(_: object) -> None:
-    """Nobody is woken from a thread."""
+    """Ignore a wake-up from a thread."""
 
 
 def main() -> None:
-    """Read a `Task` from the input, write a `Replayed` to the output."""
+    """Read a `Task` from stdin, and write a `Replayed` to stdout."""
     task = msgspec.json.decode(sys.stdin.buffer.read(), type=Task)
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]
@@ -169,7 +165,7 @@ def main() -> None:
         lambda found: Replay(workflows, found.table).all()
     )
     answer = msgspec.json.encode(replayed)
-    # What modules print while they are imported came before.
+    # Put the result on the last line, after anything that imported modules have printed.
     sys.stdout.flush()
     sys.stdout.buffer.write(b"\n" + answer)
     sys.stdout.buffer.flush()

@@ -1,7 +1,7 @@
-"""Names of what a seed has reached, counted.
+"""Coverage marks: counts of the named situations that a seed has reached.
 
-A rule that is never reached is never tested, however many seeds are clean. So the branches
-that matter have names, and a campaign fails if it misses one of them.
+A rule that is never reached is never tested, however many seeds pass. So the important branches
+have names, and a campaign fails if it misses one of them.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ class Marks:
         self.counts[name] += times
 
     def merge(self, other: Marks) -> None:
-        """Add what another seed has reached."""
+        """Add the counts of another seed."""
         self.counts.update(other.counts)
 
     def names(self) -> tuple[str, ...]:
-        """Return what was reached, sorted."""
+        """Return the names that were reached, sorted."""
         return tuple(sorted(self.counts))
 
     def missing(self, wanted: Iterable[str]) -> tuple[str, ...]:

@@ -1,26 +1,25 @@
-"""One process on a simulated disk: a `fusee.log.device.Device` that fails when it is told to.
+"""One process's access to a simulated disk: a `fusee.log.device.Device` with injected faults.
 
     device = SimDevice(disk)
     device.write(file, offset, data)                 # at once, as an inline submitter does
     in_flight = device.begin(file, offset, data)     # or in two halves, with time between:
     device.complete(in_flight)                       # durable now, or OSError
+    device.crash(random)        # power loss: writes in flight land partly
+    device.power_off()          # the process is gone; writes in flight do not land
+    disk.clone()                # the disk's current contents, without writes in flight
 
-    device.crash(random)        # power is lost: what is in flight lands in part, and is gone
-    device.power_off()          # the process is gone; nothing in flight lands
-    disk.clone()                # what is on the platters now, in-flight writes not begun
+After `crash` or `power_off` every call raises `PowerLost`, so nothing that the process still tries
+has an effect. Any number of writes may be in flight, and each lands independently.
 
-After `crash` or `power_off` every call raises `PowerLost`, so that whatever the process still
-tries has no effect. Any number of writes may be in flight; each lands on its own.
-
-Faults are set for calls to come. "Changing calls" are writes (counted when they complete),
+Faults are scheduled for future calls. "Changing calls" are writes (counted when they complete),
 creates and renames.
 
     crash_after(calls, random)           power is lost inside a later changing call
-    fail_after(calls, random, code)      a later changing call fails; nothing is written after
-    lose_after(calls)                    a later write is reported and never done; adds up
-    misdirect_after(calls, distance)     a later write lands so many bytes further on
+    fail_after(calls, random, code)      a later changing call fails, and so do all after it
+    lose_after(calls)                    a later write is reported but not done; may be repeated
+    misdirect_after(calls, distance)     a later write lands `distance` bytes further on
     fail_read_after(reads)               a later read fails, once
-    misread_after(reads, random)         one block of a later read is its neighbour's, once
+    misread_after(reads, random)         a later read returns a neighbouring block, once
 """
 
 from __future__ import annotations
@@ -41,11 +40,11 @@ _NEVER = -1
 
 
 class PowerLost(BaseException):
-    """The process is gone; nothing it would have done next happens."""
+    """Raised in a simulated process that has crashed, to stop its code from having any effect."""
 
 
 class InFlight:
-    """A write that has been handed to the disk. `before` is what its place holds so far."""
+    """A write that was submitted to the disk. `before` is the previous content of its range."""
 
     __slots__ = ("before", "data", "file", "name", "offset")
 
@@ -58,31 +57,31 @@ class InFlight:
 
 
 class Watcher(Protocol):
-    """Hears what a process asks of its disk, before any fault has its way."""
+    """Observes the requests that a process makes to its disk, before faults are applied."""
 
     def began(self, write: InFlight) -> None:
-        """A write was handed over."""
+        """Called when a write is submitted."""
         ...
 
     def completed(self, write: InFlight) -> None:
-        """The write is about to be reported as durable."""
+        """Called just before a write is reported as durable."""
         ...
 
     def creating(self, name: str, content: bytes) -> None:
-        """A file is about to appear; its number is not known yet."""
+        """Called before a file is created, when its number is not known yet."""
         ...
 
     def created(self, name: str, file: File) -> None:
-        """The file is there, whether or not its maker lives to hear of it."""
+        """Called once the file exists, even if the process crashes before `create` returns."""
         ...
 
     def renaming(self, old: str, new: str, file: File) -> None:
-        """A file is about to get another name."""
+        """Called before a file is renamed."""
         ...
 
 
 class SimDevice:
-    """The device of one process. It ends with the process; the disk stays."""
+    """The device of one process. The device ends with the process, and the disk remains."""
 
     def __init__(
         self,
@@ -102,17 +101,17 @@ class SimDevice:
         self.in_flight: list[InFlight] = []
         self.call_count = 0
         self.misread: list[tuple[int, int, int]] = []
-        """Number of the file, offset and size of what was read from the wrong place."""
+        """File number, offset and size of each block that was read from the wrong place."""
         self.failed_reads: list[tuple[int, int, int]] = []
-        """The same of reads that failed once."""
+        """File number, offset and size of each read that failed once."""
         self.landings: list[tuple[str, int, Landing]] = []
-        """How writes landed that were cut off or failed: file, offset, how."""
+        """File, offset and extent of each write that was interrupted or failed."""
         self.struck = ""
-        """What kind of call power was lost in: "write", "create", "rename", or nothing."""
+        """The call during which power was lost: "write", "create", "rename", or empty."""
         self.done: list[str] = []
-        """Faults that were set and have happened."""
+        """The scheduled faults that have occurred."""
         self.lies = 0
-        """How many writes were reported as done and are not where they belong."""
+        """The number of writes that were reported as durable, but were lost or misdirected."""
         self.watcher = watcher
         self._flush_ns = flush_ns
         self._buffer = bytearray(BLOCK_SIZE)
@@ -127,7 +126,7 @@ class SimDevice:
         self._fail_code = errno.EIO
         self._distance = 0
 
-    # ------------------------------------------------------------ faults to come
+    # ------------------------------------------------------------ scheduling faults
 
     def crash_after(self, calls: int, random: Random) -> None:
         """Lose power inside the changing call after `calls` more of them."""
@@ -135,10 +134,10 @@ class SimDevice:
         self._crash_random = random
 
     def fail_after(self, calls: int, random: Random, code: int = errno.EIO) -> None:
-        """Let the changing call after `calls` more fail, having landed in part.
+        """Make the changing call after `calls` more fail, having landed partly.
 
-        A buffered device then shows the new data to readers until the process ends, although
-        the disk may not have it: the page cache calls the pages clean.
+        A buffered device then shows the new data to readers until the process ends, although the
+        disk may not have it, because the page cache marks the pages clean.
         """
         self._fail_at = self.call_count + calls
         self._fail_random = random
@@ -163,7 +162,7 @@ class SimDevice:
         self._misread_random = random
 
     def no_more_faults(self) -> None:
-        """Forget what was set and has not happened."""
+        """Cancel the scheduled faults that have not occurred yet."""
         self._crash_at = self._fail_at = self._misdirect_at = _NEVER
         self._fail_read_at = self._misread_at = _NEVER
         self._lose_at.clear()
@@ -171,7 +170,7 @@ class SimDevice:
     # ------------------------------------------------------------ the end of the process
 
     def crash(self, random: Random, garbage: float | None = None) -> None:
-        """Lose power: each write in flight lands in part, on its own, and the process is gone."""
+        """Lose power: each write in flight lands partly, and the process ends."""
         self._check_alive()
         share = self.garbage if garbage is None else garbage
         for write in self.in_flight:
@@ -212,7 +211,7 @@ class SimDevice:
         return memoryview(self._buffer)[:size]
 
     def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
-        """Write durably; raises OSError when told to, once and for all."""
+        """Write durably. Raises OSError for an injected failure, and for every later write."""
         self.complete(self.begin(file, offset, data))
 
     def begin(self, file: str, offset: int, data: bytes | memoryview) -> InFlight:
@@ -231,7 +230,7 @@ class SimDevice:
         return write
 
     def complete(self, write: InFlight) -> None:
-        """Let a write land whole and report it; or fail, lie or lose power, as was set."""
+        """Complete a write, or apply the fault that was scheduled for it."""
         self._check_alive()
         if self.failure is not None:
             self.in_flight.remove(write)
@@ -283,7 +282,7 @@ class SimDevice:
         return OSError(errno.EIO, f"nothing is written after a failure ({self.failure})")
 
     def _count(self, where: str) -> int:
-        """Return the number of this changing call; lose power if it is the one to do so."""
+        """Return the number of this changing call, or lose power if a crash is due."""
         call = self.call_count
         self.call_count = call + 1
         if call == self._crash_at:
@@ -293,7 +292,7 @@ class SimDevice:
     # ------------------------------------------------------------ names
 
     def create(self, file: str, chunks: Iterable[bytes | memoryview]) -> None:
-        """Make a whole file appear. A crash leaves the old state or the new, never a mixture."""
+        """Create a file atomically: a crash leaves either no file or the whole file."""
         content = bytearray().join(chunks)
         self._check_writable()
         if self.watcher is not None:
@@ -350,7 +349,7 @@ class SimDevice:
         return sorted(name for name in self.disk.names if not name.endswith(UNFINISHED))
 
     def free_bytes(self) -> int:
-        """Return how many bytes the file system still has, as the disk was told to say."""
+        """Return the free space that was configured for the disk."""
         self._check_alive()
         return self.disk.free_bytes
 
@@ -360,7 +359,7 @@ class SimDevice:
     # ------------------------------------------------------------ reading
 
     def read(self, file: str, offset: int, size: int) -> bytes:
-        """Read whole blocks; OSError where a unit cannot be read."""
+        """Read whole blocks. Raises OSError if a unit is unreadable."""
         self._check_alive()
         assert not (offset | size) % BLOCK_SIZE, "whole blocks"
         platter = self.disk.names.get(file)
@@ -376,7 +375,7 @@ class SimDevice:
             raise OSError(errno.EIO, "unreadable unit", file)
         if not self._cache and number != self._misread_at:
             with memoryview(platter.image) as image:
-                return bytes(image[offset : offset + size])  # One copy, for scans of megabytes.
+                return bytes(image[offset : offset + size])  # Copy only once: scans read megabytes.
         data = platter.image[offset : offset + size]
         if self._cache:
             for (owner, start), block in self._cache.items():

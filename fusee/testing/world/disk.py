@@ -1,15 +1,15 @@
-"""The platters of a simulated disk: what survives every process and every loss of power.
+"""The contents of a simulated disk, which survive every process and every power loss.
 
     disk = Disk()
-    device = SimDevice(disk)          # one process on it; see device.py
-    other = disk.clone()              # the same platters once more, for a recovery on trial
+    device = SimDevice(disk)          # one process's access to it; see device.py
+    other = disk.clone()              # an independent copy, for a trial recovery
 
-A file is a row of 512-byte units. Only whole units change. A unit holds bytes, or cannot be
-read until it is written again. Damage is done here, unit by unit, and never by the device's
-ordinary calls; what a unit held before its damage is kept, so that damage can be healed.
+A file is a sequence of 512-byte units, and only whole units change. A unit holds bytes, or is
+unreadable until it is written again. Damage is injected here, unit by unit, and never by the
+device's ordinary calls. A unit's earlier content is kept, so that the damage can be undone.
 
-A crash damages nothing: a write that it cuts off lands by units, and units that did not land
-keep what they held (`land_part`).
+A crash by itself damages nothing: some units of an interrupted write land, and the others keep
+their old content (`land_part`).
 """
 
 from __future__ import annotations
@@ -24,24 +24,24 @@ if TYPE_CHECKING:
     from random import Random
 
 UNFINISHED: Final = ".new"
-"""What a crash inside `create` leaves has a name that ends so; nobody is shown it."""
+"""The suffix of the temporary file that a crash inside `create` leaves. Listings hide it."""
 FREE_BYTES: Final = 1 << 40
 
 
 class Damage(StrEnum):
-    """How a unit came to hold something else than was last written there."""
+    """Why a unit does not hold what was last written to it."""
 
     GARBAGE = "garbage"
     UNREADABLE = "unreadable"
     BIT_ROT = "bit-rot"
     LOST = "lost"
-    """The write was reported and never done: the unit is older than it should be."""
+    """The write was reported but not done, so the unit has older content."""
     MISDIRECTED = "misdirected"
     """Another write landed here."""
 
 
 class File:
-    """One file's units. The number stays with it over renames and in clones."""
+    """The units of one file. Its number stays the same across renames and in clones."""
 
     __slots__ = ("damaged", "image", "number", "settled", "unreadable")
 
@@ -52,18 +52,18 @@ class File:
         self.damaged: dict[int, tuple[Damage, bytes]] = {}
         """Unit -> how it was damaged, and what it held."""
         self.settled: dict[int, Damage] = {}
-        """Damage that nothing takes back."""
+        """Permanent damage, which `heal` does not undo."""
 
     def held(self, offset: int, size: int) -> bytes:
-        """Return what the platter holds there, readable or not."""
+        """Return the stored bytes of a range, even if they are unreadable."""
         return bytes(self.image[offset : offset + size])
 
     def unit(self, unit: int) -> bytes:
-        """Return what the platter holds in one unit, readable or not."""
+        """Return the stored bytes of one unit, even if it is unreadable."""
         return bytes(self.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE])
 
     def put(self, offset: int, data: bytes) -> None:
-        """Let whole units land; they are sound from now on."""
+        """Write whole units, which clears their damage."""
         self.image[offset : offset + len(data)] = data
         if self.damaged or self.settled:
             for unit in units_of(offset, len(data)):
@@ -77,11 +77,11 @@ class File:
         return not unreadable or unreadable.isdisjoint(units_of(offset, size))
 
     def has_damage(self, offset: int, size: int) -> bool:
-        """Whether a unit of the range holds something else than was last written there."""
+        """Whether a unit of the range does not hold what was last written to it."""
         return any(unit in self.damaged or unit in self.settled for unit in units_of(offset, size))
 
     def clone(self) -> File:
-        """Return the same file once more."""
+        """Return an independent copy."""
         other = File(self.number, bytearray(self.image))
         other.unreadable = set(self.unreadable)
         other.damaged = dict(self.damaged)
@@ -103,26 +103,26 @@ class Disk:
         self._next_number = 1
 
     def add(self, name: str, image: bytearray) -> File:
-        """Put a whole file there, replacing one of the same name."""
+        """Add a file, replacing one of the same name."""
         file = File(self._next_number, image)
         self._next_number += 1
         self.names[name] = file
         return file
 
     def clone(self) -> Disk:
-        """Return the same platters once more; nothing is shared with this one."""
+        """Return an independent copy."""
         other = Disk()
         other.set_back(self)
         return other
 
     def set_back(self, earlier: Disk) -> None:
-        """Hold what another disk holds, as when a snapshot of the volume is restored."""
+        """Take over the contents of another disk, as when a volume snapshot is restored."""
         self.names = {name: file.clone() for name, file in earlier.names.items()}
         self.free_bytes = earlier.free_bytes
         self._next_number = max(self._next_number, earlier._next_number)
 
     def wipe(self) -> None:
-        """Lose everything."""
+        """Delete all files."""
         self.names.clear()
 
     # ------------------------------------------------------------ damage
@@ -134,26 +134,26 @@ class Disk:
         return file
 
     def make_unreadable(self, name: str, unit: int) -> None:
-        """Let reads of the unit fail until it is written."""
+        """Make reads of a unit fail until it is written again."""
         self._damage(name, unit, Damage.UNREADABLE).unreadable.add(unit)
 
     def flip_bit(self, name: str, offset: int, bit: int) -> None:
-        """Let one bit of a byte rot."""
+        """Flip one bit of a byte."""
         self._damage(name, offset // UNIT_SIZE, Damage.BIT_ROT).image[offset] ^= 1 << bit
 
     def garble(self, name: str, unit: int, random: Random) -> None:
-        """Let a unit hold bytes that nobody wrote."""
+        """Fill a unit with random bytes."""
         garbage = random.randbytes(UNIT_SIZE)
         file = self._damage(name, unit, Damage.GARBAGE)
         file.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE] = garbage
 
     def lose(self, name: str, unit: int, older: bytes) -> None:
-        """Let a unit hold what it held before it was last written."""
+        """Give a unit the content that it had before its last write."""
         file = self._damage(name, unit, Damage.LOST)
         file.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE] = older
 
     def misdirect(self, name: str, offset: int, data: bytes) -> None:
-        """Let units land where they do not belong; the end of the file cuts them off."""
+        """Write units at a wrong offset. Data beyond the end of the file is dropped."""
         size = min(len(data), len(self.names[name].image) - offset)
         for index, unit in enumerate(units_of(offset, size)):
             file = self._damage(name, unit, Damage.MISDIRECTED)
@@ -161,7 +161,7 @@ class Disk:
             file.image[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE] = content
 
     def cut_short(self, name: str, size: int) -> None:
-        """Let the end of a file be gone."""
+        """Truncate a file."""
         del self.names[name].image[size:]
 
     def damaged(self) -> Iterable[tuple[str, int, Damage]]:
@@ -173,13 +173,13 @@ class Disk:
                 yield name, unit, how
 
     def has_damage(self) -> bool:
-        """Whether any unit holds something else than was last written there."""
+        """Whether any unit does not hold what was last written to it."""
         return any(file.damaged or file.settled for file in self.names.values())
 
     def heal(self, only: Container[tuple[int, int]] | None = None) -> int:
-        """Undo damage that is not settled, and return of how many units.
+        """Undo the damage that is not permanent, and return the number of restored units.
 
-        `only` names them, by the number of the file and their own; else it is all.
+        `only` restricts this to the given (file number, unit) pairs.
         """
         count = 0
         for file in self.names.values():
@@ -192,10 +192,9 @@ class Disk:
         return count
 
     def settle(self, *names: str) -> None:
-        """Let damage be what the platters hold: nothing brings back what was there before.
+        """Make the current damage permanent, in the named files or in all.
 
-        Of some files, or of all. An unreadable unit is not settled: it may read well on
-        another day.
+        Unreadable units are excluded, because they may become readable again later.
         """
         for file in [self.names[name] for name in names or self.names]:
             for unit, (how, _) in list(file.damaged.items()):
@@ -204,11 +203,11 @@ class Disk:
                     file.settled[unit] = how
 
 
-# ---------------------------------------------------------------- a write that is cut off
+# ---------------------------------------------------------------- interrupted writes
 
 
 class Landing(StrEnum):
-    """How much of a write landed that never ended."""
+    """How much of an interrupted write reached the disk."""
 
     NOTHING = "nothing"
     ALL = "all"
@@ -219,10 +218,10 @@ class Landing(StrEnum):
 def land_part(
     disk: Disk, name: str, offset: int, data: bytes, random: Random, garbage: float = 0.0
 ) -> Landing:
-    """Let a write that was cut off land as the generator says; return how.
+    """Apply a random part of an interrupted write, and return which kind of part it was.
 
-    With probability `garbage` one of its units, landed or not, then holds garbage or cannot
-    be read: the write head was over it.
+    With probability `garbage`, one unit in the write's range then holds garbage or is unreadable,
+    as if the write head had been over it.
     """
     landing = _LANDINGS[int(random.random() * len(_LANDINGS))]
     file = disk.names[name]
@@ -247,4 +246,4 @@ def land_part(
 
 _LANDINGS: Final = tuple(Landing)
 _HEAD_UNITS: Final = 4 * BLOCK_SIZE // UNIT_SIZE
-"""Garbage is looked for among the first units, where it tells the cases of the scan apart."""
+"""Garbage goes into the first units of a write, where it decides how recovery classifies it."""

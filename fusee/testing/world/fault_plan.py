@@ -1,16 +1,16 @@
-"""What goes wrong, and when: a plan is asked at each named point whether the process dies there.
+"""Fault plans, which decide at each named point whether the process crashes there.
 
-    before-write   the device was asked to write, and nothing has landed
-    in-write       some of the write has landed
-    after-write    all of it has landed, and nobody was told
-    append         a turn was appended, and is not durable
+    before-write   a write was requested, and nothing has landed
+    in-write       part of the write has landed
+    after-write    the write has landed, but has not been reported
+    append         a turn was appended, but is not durable
     iteration      between two iterations of the process's loop
     before-call    a step is about to be called
-    after-call     it has acted, and nobody was told
-    before-ack     something is durable, and its caller was not told
-    after-ack      its caller has the answer
+    after-call     the step has run, but the engine does not have its result
+    before-ack     a request is durable, but its caller has no reply
+    after-ack      the caller has the reply
 
-A plan is told the point and how often it was passed in this life.
+A plan receives the point and how often the current process has passed it.
 """
 
 from __future__ import annotations
@@ -36,36 +36,36 @@ POINTS: Final = (
 
 
 class FaultPlan(Protocol):
-    """Decides over life and death."""
+    """Decides where a process crashes and which writes fail."""
 
     def dies(self, life: int, point: str, passed: int) -> bool:
         """Whether the process dies at a point that it passes for the `passed`-th time."""
         ...
 
     def fails(self, life: int, passed: int) -> bool:
-        """Whether the `passed`-th write of a life fails instead."""
+        """Whether the `passed`-th write of process number `life` fails."""
         ...
 
 
 class Peace:
-    """Nothing goes wrong."""
+    """A plan without faults."""
 
     def dies(self, life: int, point: str, passed: int) -> bool:
-        """Never."""
+        """Return False."""
         return False
 
     def fails(self, life: int, passed: int) -> bool:
-        """Never."""
+        """Return False."""
         return False
 
 
 @dataclass
 class RandomPlan:
-    """Draws at each point; after `deaths_max` deaths there is peace, so that things finish."""
+    """Draws faults at random, and stops after `deaths_max` of them so that work can finish."""
 
     random: Random
     chances: dict[str, float]
-    """Of dying, by point."""
+    """The crash probability of each point."""
     flush_fail: float = 0.0
     deaths_max: int = 20
     deaths: Counter[str] = field(default_factory=Counter[str])
@@ -73,7 +73,7 @@ class RandomPlan:
     """A point at which the process dies the next time it passes there."""
 
     def dies(self, life: int, point: str, passed: int) -> bool:
-        """Draw."""
+        """Draw whether the process crashes here."""
         if point == self.doomed:
             self.doomed = ""
             self.deaths[point] += 1
@@ -85,7 +85,7 @@ class RandomPlan:
         return True
 
     def fails(self, life: int, passed: int) -> bool:
-        """Draw."""
+        """Draw whether this write fails."""
         if not self.flush_fail or self.deaths.total() >= self.deaths_max:
             return False
         if self.random.random() >= self.flush_fail:

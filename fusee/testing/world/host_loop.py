@@ -1,11 +1,10 @@
-"""The event loop of a simulated process: the workflow loop with the world's time.
+"""The event loop of a simulated process: the workflow loop, driven by virtual time.
 
-What an application runs on asyncio runs on this loop unchanged, as far as it asks for tasks,
-futures and timers. Sockets, threads and subprocesses belong to the real world and are
-refused with the user's line, exactly as in workflow code.
+asyncio code that uses tasks, futures and timers runs on this loop unchanged. Sockets, threads and
+subprocesses are rejected with the user's line, as they are in workflow code.
 
-One iteration runs what was ready when it began, as asyncio does, and costs a little time:
-code that polls goes on for ever, but time goes on with it.
+As in asyncio, one iteration runs the callbacks that were ready when it began. It also takes a
+little virtual time, so that time advances even if code polls in a busy loop.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ _GATHERING = (asyncio.gather.__module__, install_gather.__module__)
 
 
 class _Timers:
-    """`fusee.loop.host.LoopHost` by the world's scheduler."""
+    """Implements `fusee.loop.host.LoopHost` with the simulation's scheduler."""
 
     def __init__(self, scheduler: Timetable) -> None:
         self._scheduler = scheduler
@@ -53,8 +52,8 @@ class _Timers:
     def start_timer(self, due_us: int, fire: Callable[[], None], name: str) -> int:
         self._started = position = self._started + 1
         if self._is_over:
-            # What a dead process starts while it falls apart, in an order that only the
-            # memory allocator knows, must not even be counted.
+            # A crashed process starts timers while its objects are freed, in an order that depends
+            # on the memory allocator. They must not reach the scheduler, which counts events.
             return position
 
         def happen() -> None:
@@ -77,7 +76,7 @@ class _Timers:
 
 
 class HostLoop(WorkflowLoop):
-    """The loop of one process, or of the world outside."""
+    """The event loop of one process, or of the scenario and clients outside."""
 
     turns_a_run = False
 
@@ -89,15 +88,15 @@ class HostLoop(WorkflowLoop):
         iteration_us: int = ITERATION_US,
         timetable: Timetable | None = None,
     ) -> None:
-        """Its timers go by `timetable`, where that is not the time of the world."""
+        """Create a loop. Its timers use `timetable` if given, and otherwise `scheduler`."""
         self._timetable = timetable or scheduler
         self._timers = _Timers(self._timetable)
         super().__init__(self._timers)
         self.iterations = 0
         self.paused_until_us = 0
-        """Until then nothing runs here."""
+        """The loop runs nothing before this time."""
         self.made: list[asyncio.Future[Any]] | None = None
-        """For whoever puts a list here: every task from now on, and what its error is handed to."""
+        """If set to a list, collects every new task, and each future that takes a task's error."""
         self._scheduler = scheduler
         self._on_error = on_error
         self._on_iterated = on_iterated
@@ -122,7 +121,7 @@ class HostLoop(WorkflowLoop):
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> Ready:
-        """Queue a callback; there is one thread, whoever it stands for."""
+        """Queue a callback. All simulated threads share one real thread."""
         return self.call_soon(callback, *args, context=context)
 
     @property
@@ -160,23 +159,23 @@ class HostLoop(WorkflowLoop):
         context: Context | None = None,
         eager_start: bool | None = None,
     ) -> WorkflowTask[T]:
-        """Start a task; refused to what unwinds when its process is dead."""
+        """Start a task. Raises RuntimeError if the process has ended."""
         if self._is_over:
             coro.close()
-            raise RuntimeError("a task for a process that has ended")
+            raise RuntimeError("cannot create a task: the simulated process has ended")
         task = super().create_task(coro, name=name, context=context, eager_start=eager_start)
         if self.made is not None:
             self.made.append(task)
         return task
 
     def refuse_call(self, what: str, remedy: str) -> NoReturn:
-        """Refuse what reaches out of the simulated world."""
+        """Reject a call that the simulator does not support."""
         not_simulated(what)
 
     def halt(self) -> None:
-        """End with the process: nothing that waits here ever runs.
+        """Stop with the process, and drop all timers and callbacks.
 
-        Also what is ready in the present iteration, of which the process may have died.
+        This includes the rest of the current iteration, in which the process may have crashed.
         """
         self._is_over = True
         if self._due is not None:
@@ -186,15 +185,15 @@ class HostLoop(WorkflowLoop):
         self._soon.clear()
 
     def discard(self) -> None:
-        """Halt, and unwind all coroutines and async generators, in the order they were made in.
+        """Halt, and close all coroutines and async generators in the order of their creation.
 
-        Left to the collector they would unwind at a time that no seed decides.
+        The garbage collector would close them at a time that does not depend on the seed.
         """
         self.halt()
         self._closed = True
         with RunningLoop(self):
             for task in sorted(asyncio.all_tasks(self), key=_when_made):
-                # The process is gone; its coroutines must not say that they were forgotten.
+                # Suppress asyncio's warning about destroyed pending tasks.
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # asyncio's own
                 _close(task.get_coro())
             for agen in self.run_asyncgens.take():
@@ -207,10 +206,10 @@ class HostLoop(WorkflowLoop):
 
 
 def _handed_to(callback: Callable[..., object]) -> list[asyncio.Future[Any]]:
-    """Return the future of the `gather` or `shield` whose callback this is, if it is one.
+    """Return the outer future of a `gather` or `shield`, if this is one of their callbacks.
 
-    They take the error of a task, which then counts as heard; and `gather` makes its own future
-    without the loop.
+    They retrieve a task's error, so asyncio no longer reports it for the task. `gather` also
+    creates its future without calling the loop.
     """
     if not isinstance(callback, FunctionType) or callback.__module__ not in _GATHERING:
         return []
@@ -219,9 +218,10 @@ def _handed_to(callback: Callable[..., object]) -> list[asyncio.Future[Any]]:
 
 
 def _when_made(task: asyncio.Task[Any]) -> tuple[bool, int]:
-    """Order tasks by when they were made: those of the loop, then those made without it.
+    """Return a sort key that orders tasks by creation, with the loop's own tasks first.
 
-    The loop numbers its tasks; of the others, which are the engine's, asyncio counts the names.
+    The loop numbers its own tasks. The others belong to the engine, and asyncio numbers their
+    names.
     """
     if isinstance(task, WorkflowTask):
         return False, task.number
@@ -234,16 +234,15 @@ async def _closing(agen: AsyncGeneratorType[Any, Any]) -> None:
 
 
 def _close(coroutine: Any) -> None:
-    """Unwind a coroutine of a dead process: whatever it does while it unwinds is not heard.
+    """Close a coroutine of a crashed process, ignoring whatever it raises.
 
-    One that always waits for something else is kept as it is: when it is collected it would
-    go on.
+    A coroutine that keeps awaiting is kept alive, because it would resume when collected.
     """
     for _ in range(CLOSES_MAX):
         try:
             coroutine.close()
         except RuntimeError:
-            continue  # It waits for something while it unwinds, and has to be told again.
+            continue  # It awaited during cleanup, and must be closed again.
         except BaseException:
             return
         return

@@ -1,4 +1,4 @@
-"""What one seed says at its end: the contract between the levels and whoever runs them."""
+"""The outcome of one seed, which a simulation level returns to the campaign runner."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from enum import StrEnum
 
 
 class Stuck(AssertionError):
-    """The faults have ended, and something that must come to its end does not."""
+    """The faults have stopped, but work that must finish does not."""
 
 
 class Endless(Stuck):
-    """Something goes on and on, and nobody has what he waits for."""
+    """Events keep occurring, but the awaited result does not come within the event limit."""
 
 
 class Verdict(StrEnum):
@@ -19,26 +19,26 @@ class Verdict(StrEnum):
 
     CLEAN = "clean"
     VIOLATION = "violation"
-    """A checker found a broken promise."""
+    """A checker found a broken invariant."""
     STUCK = "stuck"
     """After the faults ended, something did not converge."""
     CRASHED = "crashed"
-    """Our own code raised what nobody expected."""
+    """Fusee or the simulator raised an unexpected exception."""
 
 
 @dataclass(frozen=True, slots=True)
 class SeedOutcome:
-    """The end of one seed. Equal for equal seeds, in any process and on any Python."""
+    """The result of one seed. It is the same in every process and on every Python version."""
 
     seed: int
     verdict: Verdict
     violations: tuple[str, ...] = ()
-    """Sentences; the first one is the headline."""
+    """Messages; the first one is the headline."""
     trace_hash: int = 0
     counters: dict[str, int] = field(default_factory=dict[str, int])
     """Work and faults: "crashes", "recoveries", "fault:torn", ..."""
     marks: tuple[str, ...] = ()
-    """What the seed reached, sorted."""
+    """The coverage marks that the seed reached, sorted."""
     trace: tuple[str, ...] = ()
     """The last events as text; empty when the seed is clean."""
 

@@ -1,11 +1,11 @@
-"""One life of an application: an event loop, an engine on the disk, and an end.
+"""One simulated process: an event loop and an engine on the simulated disk.
 
-    boot ── open ── serves calls ──┬── dies at a point: nothing of its memory is ever seen again
-                                   ├── its engine stops: it closes and ends, as a server would
+    boot ── open ── serves calls ──┬── crashes at a point, and loses its memory
+                                   ├── its engine stops: it closes and exits, as a server would
                                    └── is asked to close
 
-What a dead process still does while its objects fall apart is not heard: its device is off,
-its calls have no effect, its answers go nowhere.
+Code that still runs while a crashed process is torn down has no effect: its device is off, its step
+calls are dropped, and its replies are not delivered.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def _every(run: RunState) -> bool:
 
 
 class ProcessClock:
-    """`fusee.base.clock.Clock` of one process: the world's time, off by what its machine is."""
+    """The `fusee.base.clock.Clock` of one process: virtual time plus its machine's clock error."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -59,12 +59,12 @@ class ProcessClock:
         return self._world.wall_us()
 
     def monotonic_ns(self) -> int:
-        """Return the time since the world began."""
+        """Return the virtual time in nanoseconds."""
         return self._scheduler.now_us * 1000
 
 
 class Process:
-    """One life. `world` sees to what happens after it."""
+    """One simulated process, from boot to crash or exit. `World` starts its successor."""
 
     def __init__(self, world: World, number: int, registry: Registry) -> None:
         self.world = world
@@ -72,15 +72,15 @@ class Process:
         self.is_alive = True
         self.is_open = False
         self.has_opened = False
-        """Whether it has ever served: then its runs can be looked at, also when it has ended."""
+        """Whether the engine ever opened. If so, its runs can be inspected even after it ends."""
         self.was_closed = False
-        """Whether it was asked to end, and then nothing failed."""
+        """Whether the process was asked to close, and closed without a failure."""
         self.refusal: BaseException | None = None
         """Why the directory could not be opened."""
         self.passed: Counter[str] = Counter()
-        """How often each point was passed in this life."""
+        """How often this process has passed each point."""
         self.loose: dict[object, Callable[[], None]] = {}
-        """Closes what a step has returned for the loop to await, until that has begun."""
+        """The close function of each awaitable that a step returned and is not awaited yet."""
         self.registry = registry
         self.timetable = self._make_timetable()
         self.loop = self._make_loop()
@@ -130,7 +130,7 @@ class Process:
 
     @property
     def is_idle(self) -> bool:
-        """Whether it serves, and everything that can go on by itself has done so."""
+        """Whether the engine is open and has no work that could proceed now."""
         if not self.is_open or self.loop.has_ready or self._closing.done():
             return False
         life = self.engine.life
@@ -138,7 +138,7 @@ class Process:
 
     @property
     def is_at_rest(self) -> bool:
-        """Whether it is idle, and no synchronous step runs, which would take next to no time."""
+        """Whether the process is idle and no synchronous step is running."""
         return self.is_idle and (self._threads is None or not self._threads.unfinished)
 
     def die(self) -> None:
@@ -159,11 +159,11 @@ class Process:
         self.world.on_death(self)
 
     def bury(self) -> None:
-        """Take apart what is left, when nothing of it is on the stack any more.
+        """Tear down an ended process, once none of its code is on the stack.
 
-        Every coroutine of it is unwound here: those of its runs as when a run leaves memory,
-        then those of its steps. None is left to the collector, which would run what users
-        wrote in `finally` in the middle of a later life.
+        This closes all its coroutines: first those of runs, as in an eviction, then those of steps.
+        The garbage collector would otherwise run the user's `finally` blocks in the middle of a
+        later process.
         """
         with self.world.unwinding(), among(self.registry):
             if self.has_opened:
@@ -178,7 +178,7 @@ class Process:
             hang_up(None)
         self._calls.clear()
 
-    # ------------------------------------------------------------ life
+    # ------------------------------------------------------------ lifecycle
 
     def _surroundings(self) -> Environment:
         return Environment(
@@ -233,7 +233,7 @@ class Process:
         return self._submitter
 
     def _watch_appends(self, node: Any) -> None:
-        """Let the process pass a point whenever a turn was appended."""
+        """Pass the point "append" after each appended turn."""
         append = node.append
 
         def watched(shard: Any, group: bytes) -> Any:
@@ -250,7 +250,7 @@ class Process:
                 self.world.on_open(self)
                 await self._closing
             if not self.is_alive:
-                return  # It died while it closed, in work beside the loop that nobody hears of.
+                return  # It crashed while closing, in background work whose error is not raised.
             self.was_closed = self._is_asked and self.engine.stopped is None
         except (AcknowledgedDataLost, DirectoryRefused, RunStoreDamaged) as error:
             self.refusal = error
@@ -258,17 +258,17 @@ class Process:
             return
         except Exception as error:
             if not self.is_alive:
-                return  # It is being taken apart.
+                return  # It is being torn down.
             if self.device.failure is None:
-                self.world.on_error(f"life {self.number} ended by {error!r}", error)
+                self.world.on_error(f"process {self.number} ended with {error!r}", error)
                 if not self.has_opened:
-                    self.refusal = error  # Each life after this one would end the same way.
+                    self.refusal = error  # Every later process would fail in the same way.
         self.is_open = False
         self.is_alive = False
         self.world.on_exit(self)
 
     def evict(self, chosen: Callable[[RunState], bool] = _every) -> int:
-        """Take runs out of memory, which come back by replay: each if it is chosen."""
+        """Evict the chosen runs so that they are replayed, and return their number."""
         core = self.engine.life.core
         runs = [run for run in core.table.open_runs() if run.program is not None and chosen(run)]
         for run in runs:
@@ -278,7 +278,7 @@ class Process:
         return len(runs)
 
     def close(self) -> None:
-        """Ask the process to end in order."""
+        """Ask the process to close cleanly."""
         self._is_asked = True
         self._closing_now()
 
@@ -287,7 +287,7 @@ class Process:
             self._closing.set_result(None)
 
     def may_end_by(self, error: BaseException) -> bool:
-        """Whether this world has given its engine a cause to stop for that."""
+        """Whether an injected fault explains why the engine stopped with this error."""
         return isinstance(error, OSError)
 
     def _iterated(self) -> None:
@@ -296,7 +296,9 @@ class Process:
         stopped = self.engine.stopped
         if stopped is not None and not self._closing.done():
             if not self.may_end_by(stopped):
-                self.world.on_error(f"life {self.number}: its engine stopped: {stopped!r}", stopped)
+                self.world.on_error(
+                    f"process {self.number}: its engine stopped: {stopped!r}", stopped
+                )
             self._closing_now()
         try:
             self.point("iteration")
@@ -306,16 +308,16 @@ class Process:
             elif self.is_open and not self._closing.done() and self.engine.life.core.ready:
                 self.world.watcher.on_turned(self)
         except PowerLost:
-            return  # The world has heard of it.
+            return  # The world has already handled the crash.
 
     def _on_error(self, context: dict[str, Any]) -> None:
         error = context.get("exception")
         if isinstance(error, PowerLost):
-            # Its frames hold outcomes on their way, which the collector does not look into.
+            # Its frames hold undelivered outcomes, which the garbage collector does not traverse.
             traceback.clear_frames(error.__traceback__)
         if isinstance(error, PowerLost) or not self.is_alive:
             return
-        self.world.on_error(f"life {self.number}: {context.get('message')}: {error!r}", error)
+        self.world.on_error(f"process {self.number}: {context.get('message')}: {error!r}", error)
 
     # ------------------------------------------------------------ calls from outside
 
@@ -325,9 +327,9 @@ class Process:
         seen: Callable[[Process, T | None, BaseException | None], None],
         answer: Callable[[Answer | None], None],
     ) -> None:
-        """Make a call of this life's engine. `answer` gets what came, None if the line broke.
+        """Call this process's engine. `answer` gets the reply, or None if the process ends first.
 
-        `seen` is told in this process at the moment the answer leaves it.
+        `seen` is called inside the process, at the moment the reply leaves it.
         """
         self._called = number = self._called + 1
         self._calls[number] = answer
@@ -338,7 +340,7 @@ class Process:
             try:
                 value = await make(self.engine)
             except EngineStopped:
-                return  # The process ends soon; the caller hears of that.
+                return  # The process will end soon, and the caller is notified then.
             except Exception as raised:
                 error = raised
             if not self.is_alive:

@@ -1,6 +1,6 @@
-"""The device of one process: the simulated disk, with time, and with points where it may die.
+"""The device of one process: adds write latency and crash points to `SimDevice`.
 
-Whoever watches is told of each write at the moment it has become durable.
+The world's watcher is notified of each write at the moment it becomes durable.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ SLOW_TIMES = 30
 
 
 class ProcessDevice(SimDevice):
-    """`fusee.testing.world.device.SimDevice` of a process in a world."""
+    """The `SimDevice` of a `Process`."""
 
     def __init__(self, process: Process) -> None:
         settings = process.world.settings
@@ -35,13 +35,13 @@ class ProcessDevice(SimDevice):
         self._writes = 0
 
     def write_us(self) -> int:
-        """Draw how long a write takes: mostly as calibrated, now and then much longer."""
+        """Draw the duration of a write: usually about `flush_ns`, occasionally much longer."""
         random = self._process.random
         slow = SLOW_TIMES if random.random() < SLOW_SHARE else 1
         return int(self.flush_ns / 1000 * slow * (0.7 + 0.6 * random.random()))
 
     def write(self, file: str, offset: int, data: bytes | memoryview) -> None:
-        """Write and make durable; time passes meanwhile."""
+        """Write durably, blocking for the write's duration in virtual time."""
         in_flight = self.begin(file, offset, data)
         self._world.scheduler.spend(self.write_us())
         self.complete(in_flight)
@@ -52,7 +52,7 @@ class ProcessDevice(SimDevice):
         return super().begin(file, offset, data)
 
     def complete(self, write: InFlight) -> None:
-        """Let a write land, fail, or be cut off by the end of the process."""
+        """Complete a write, unless it fails or the process crashes during it."""
         process, world = self._process, self._world
         process.point("in-write")
         self._writes += 1
@@ -69,7 +69,7 @@ class ProcessDevice(SimDevice):
         process.point("after-write")
 
     def read(self, file: str, offset: int, size: int) -> bytes:
-        """Read; whoever watches is told of damage in it."""
+        """Read, and notify the watcher of each damaged unit in the range."""
         platter = self._world.disk.names.get(file)
         if platter is not None and platter.damaged and not self.is_off:
             asked = units_of(offset, size)
@@ -78,7 +78,7 @@ class ProcessDevice(SimDevice):
         return super().read(file, offset, size)
 
     def create(self, file: str, chunks: Iterable[bytes | memoryview]) -> None:
-        """Make a whole file appear."""
+        """Create a file atomically."""
         self._process.point("before-write")
         super().create(file, chunks)
         self._world.trace.add(self._world.now_us, "create", file)

@@ -1,8 +1,8 @@
-"""Virtual time: events in order of their time, and nothing else ever happens.
+"""Virtual time: a queue of events, run in order of their due times.
 
-Time is an integer of microseconds and jumps to the next event, so a month costs as much as a
-millisecond. Events of the same time run in the order in which they were asked for; a seed
-may shuffle them instead, since no real machine promises that order.
+Time is an integer number of microseconds and jumps to the next event, so a month costs no more than
+a millisecond. Events with the same time run in the order in which they were scheduled. A seed may
+shuffle them instead, because a real machine does not guarantee that order.
 """
 
 from __future__ import annotations
@@ -17,39 +17,42 @@ if TYPE_CHECKING:
     from random import Random
 
 START_US = 1_750_000_000_000_000
-"""Where worlds begin: 15 June 2025, in microseconds since 1970."""
+"""The start of every simulation: 15 June 2025, in microseconds since 1970."""
 
 
 class Event(msgspec.Struct, eq=False):
-    """Something that will happen, unless it is cancelled."""
+    """A scheduled callback, which can be cancelled."""
 
     due_us: int
     happen: Callable[[], None] | None
 
     def cancel(self) -> None:
-        """Make it not happen. It stays in the heap and is passed over."""
+        """Cancel the event. It stays in the heap and is skipped."""
         self.happen = None
 
 
 class Timetable(Protocol):
-    """What the timers and threads of a process go by: a `Scheduler`, unless its machine sleeps."""
+    """The time source of a process's timers and threads.
+
+    This is the `Scheduler`, unless the machine can be suspended.
+    """
 
     @property
     def now_us(self) -> int:
-        """What time it is."""
+        """The current time."""
         ...
 
     def at(self, due_us: int, happen: Callable[[], None]) -> Event:
-        """Let something happen at a time; now, if that has passed."""
+        """Schedule a callback at a time, or now if that time has passed."""
         ...
 
     def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
-        """Let something happen after a delay."""
+        """Schedule a callback after a delay."""
         ...
 
 
 class Scheduler:
-    """The one clock of a world, and what is due."""
+    """The virtual clock and event queue of a simulation."""
 
     def __init__(self, tie_break: Random | None = None) -> None:
         self.now_us = START_US
@@ -60,7 +63,7 @@ class Scheduler:
         self._interrupt: BaseException | None = None
 
     def at(self, due_us: int, happen: Callable[[], None]) -> Event:
-        """Let something happen at a time; now, if that has passed."""
+        """Schedule a callback at a time, or now if that time has passed."""
         event = Event(due_us if due_us > self.now_us else self.now_us, happen)
         self._asked += 1
         key = 0.0 if self._tie_break is None else self._tie_break.random()
@@ -68,37 +71,37 @@ class Scheduler:
         return event
 
     def after(self, delay_us: int, happen: Callable[[], None]) -> Event:
-        """Let something happen after a delay."""
+        """Schedule a callback after a delay."""
         return self.at(self.now_us + delay_us, happen)
 
     def postpone(self, events: Iterable[Event], time_us: int) -> None:
-        """Let some events happen so much later."""
+        """Delay the given events by `time_us`."""
         for event in events:
             event.due_us += time_us
         self._heap[:] = [(event.due_us, key, asked, event) for _, key, asked, event in self._heap]
         heapify(self._heap)
 
     def interrupt(self, error: BaseException) -> None:
-        """Let nothing happen any more: whoever asks for the next event gets this error.
+        """Stop the simulation: `run_next` raises this error from now on.
 
-        For what comes from outside of the world, such as the time limit of a test. It is
-        raised wherever the code happens to be, and code of users may take it for its own.
+        This is for errors from outside the simulation, such as a test timeout. They are first
+        raised wherever the code happens to be, and user code may catch them there.
         """
         self._interrupt = error
 
     def spend(self, time_us: int) -> None:
-        """Let time pass within an event: whoever runs now blocks the world for so long."""
+        """Advance time within an event, as a blocking call would."""
         self.now_us += time_us
 
     def skip(self, time_us: int) -> bool:
-        """Let time pass if nothing is due meanwhile; return whether it has."""
+        """Advance time unless an event is due in the interval. Return whether time advanced."""
         if self._heap and self._heap[0][0] <= self.now_us + time_us:
             return False
         self.now_us += time_us
         return True
 
     def run_next(self) -> bool:
-        """Go to the next event and run it; False when there is none."""
+        """Advance to the next event and run it. Return False if there is none."""
         if self._interrupt is not None:
             raise self._interrupt
         heap = self._heap

@@ -1,8 +1,8 @@
-"""Randomness of a seed: one stream for each concern.
+"""Derive an independent random stream from a seed for each purpose.
 
-A draw more in one place must not shift the draws of another, or every change of the world
-would make every old seed a new one. So nobody shares a generator, and none is derived from
-`hash()`, which differs from process to process.
+An extra draw in one place must not shift the draws in another, or every change to the simulator
+would change every seed. So generators are not shared, and none is derived from `hash()`, which
+differs between processes.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from random import Random
 
 
 def number(seed: int, name: str) -> int:
-    """Return 64 bits that depend on the seed and the concern's name, and on nothing else."""
+    """Return 64 bits that depend only on the seed and the name."""
     digest = blake2b(f"{seed}/{name}".encode(), digest_size=8).digest()
     return int.from_bytes(digest, "little")
 
 
 def stream(seed: int, name: str) -> Random:
-    """Return the generator of one concern of one seed."""
+    """Return the seed's random generator for the named purpose."""
     return Random(number(seed, name))

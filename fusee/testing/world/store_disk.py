@@ -1,8 +1,8 @@
-"""The disk under a simulated run store: what SQLite promises of a database, and no more.
+"""The simulated disk under a run store. It provides exactly the guarantees that SQLite gives.
 
-A crash leaves the database as some commit left it: the last savepoint, or any commit after it,
-whole. Which one is the choice of whoever lets it crash. That SQLite keeps this promise on a real
-disk is seen by `tests/store/test_kills.py`, and on one that fails by `sim/files`.
+After a crash the database is in the state of one commit: the last savepoint, or any later commit.
+The caller of `crash` chooses which. `tests/store/test_kills.py` checks that SQLite keeps this
+guarantee on a real disk, and `sim/files` checks it on a failing disk.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ if TYPE_CHECKING:
 
 IMAGES_MAX = 16
 Image = Connection
-"""A database in memory that holds what one commit left, and is never changed.
+"""An in-memory database that holds the state after one commit, and never changes.
 
-Images are not bytes, because an SQLite before 3.36 may lack `Connection.serialize`.
+Images are not bytes, because SQLite before 3.36 may lack `Connection.serialize`.
 """
 ChooseImage = Callable[[Sequence[Image]], Image]
 
 
 class StoreDisk:
-    """Implements `fusee.store.location.DatabaseLocation` for one process after the other."""
+    """A `fusee.store.location.DatabaseLocation` that successive processes share."""
 
     name = "runs.db"
 
     def __init__(self, before: Callable[[str], None] | None = None) -> None:
-        """`before` is told each statement and may raise: a full disk, the end of the process."""
+        """`before` is called with each statement, and may raise for a full disk or a crash."""
         self._before = before
         self._images: list[Image] = []
-        """The last savepoint, and what commits since then have left."""
+        """The last savepoint, followed by the images of later commits."""
         self._connection: _Watched | None = None
         self.is_condemned = False
 
@@ -49,7 +49,7 @@ class StoreDisk:
         return not self._images
 
     def connect(self) -> sqlite3.Connection:
-        """Return the only connection, until that is closed."""
+        """Return the open connection, or open a new one."""
         if self._connection is None or self._connection.is_closed:
             self._connection = _Watched(self._before, self._note)
             if self._images:
@@ -57,11 +57,11 @@ class StoreDisk:
         return self._connection
 
     def peek(self) -> Iterator[sqlite3.Connection]:
-        """There is no WAL."""
+        """Yield nothing, because there is no WAL."""
         yield from ()
 
     def set_aside(self) -> None:
-        """Begin anew."""
+        """Discard the database."""
         self._forget()
         self._images.clear()
         self.is_condemned = False
@@ -71,21 +71,21 @@ class StoreDisk:
         self.is_condemned = True
 
     def renew_wal(self) -> None:
-        """There is no WAL."""
+        """Do nothing, because there is no WAL."""
 
     def set_back(self, earlier: StoreDisk) -> None:
-        """Hold what the last commit has left on another disk."""
+        """Take over the last commit of another disk."""
         self._forget()
         self._images, self.is_condemned = earlier._images[-1:], earlier.is_condemned
 
     def crash(self, choose: ChooseImage) -> None:
-        """End a life. Of the savepoint and the commits behind it, oldest first, one is left."""
+        """Simulate a crash. `choose` gets the images, oldest first, and picks the survivor."""
         self._forget()
         if self._images:
             self._images = [choose(self._images)]
 
     def close(self) -> None:
-        """End a life in order."""
+        """Simulate a clean exit, which keeps the last commit."""
         self.crash(lambda images: images[-1])
 
     def _forget(self) -> None:
@@ -102,7 +102,7 @@ class StoreDisk:
 
 
 class _Watched(Connection):
-    """A database in memory that tells what it holds after each commit."""
+    """An in-memory database that reports an image of itself after each commit."""
 
     def __init__(
         self, before: Callable[[str], None] | None, note: Callable[[Image, bool], None]
@@ -111,18 +111,18 @@ class _Watched(Connection):
         self._before = before
         self._note = note
         self.is_forgotten = False
-        """Its process is dead: what that does while it falls apart reaches no disk."""
+        """Whether its process has crashed, so that further statements must not reach the disk."""
         self.is_closed = False
         self._is_flushed = False
         self._changes = 0
 
     def close(self) -> None:
-        """Let go of the database."""
+        """Close the connection."""
         self.is_closed = True
         super().close()
 
     def execute(self, sql: str, *parameters: Any) -> sqlite3.Cursor:
-        """Do what a connection does."""
+        """Execute a statement, and record an image if it committed changes."""
         if self._before is not None:
             self._before(sql)
         if self.is_forgotten and sql == "BEGIN IMMEDIATE":
@@ -161,42 +161,42 @@ class StoreDisks:
         return self.room_bytes
 
     def snapshot(self, store_op: int) -> sqlite3.Connection:
-        """Return a copy."""
+        """Return a copy of one database."""
         return _copy(self._disks[store_op].connect())
 
     def remove(self, store_op: int) -> None:
-        """Remove one of them."""
+        """Remove one database."""
         self._disks.pop(store_op, None)
 
     def keep(self, store_op: int) -> None:
-        """Remove all but one."""
+        """Remove all databases but one."""
         self._disks = {op: disk for op, disk in self._disks.items() if op == store_op}
 
     def set_back(self, earlier: StoreDisks) -> None:
-        """Hold the databases of another machine, as when a snapshot of the volume is restored."""
+        """Take over another machine's databases, as when a volume snapshot is restored."""
         self._disks = {}
         for store_op, disk in earlier._disks.items():
             self.place(store_op).set_back(disk)
 
     def crash(self, choose: ChooseImage) -> None:
-        """End a life; see `StoreDisk.crash`."""
+        """Simulate a crash; see `StoreDisk.crash`."""
         for disk in self._disks.values():
             disk.crash(choose)
 
     def close(self) -> None:
-        """End a life in order."""
+        """Simulate a clean exit."""
         for disk in self._disks.values():
             disk.close()
 
 
 class ChunkMemory:
-    """Implements `fusee.store.checkpoint.chunks.Chunks`. What was not flushed may all be there."""
+    """An in-memory `fusee.store.checkpoint.chunks.Chunks`. Unflushed chunks survive a crash."""
 
     def __init__(self) -> None:
         self._chunks: dict[bytes, bytes] = {}
 
     def put(self, data: bytes) -> bytes:
-        """Keep a chunk."""
+        """Store a chunk and return its hash."""
         known = hash128(data)
         self._chunks[known] = data
         return known

@@ -1,8 +1,7 @@
-"""A simulated process's way to the disk: the real one, but for its thread.
+"""The real write submitter, with its writer thread replaced by simulated writes in flight.
 
-The rule when a write blocks the loop and when a thread does it, and the inline write itself,
-are the product's own. What the thread would do becomes a write in flight, which lands, fails
-or is cut off at an instant of virtual time.
+The choice between an inline write and the thread, and the inline write itself, are the production
+code. A write for the thread lands, fails or is interrupted at one instant of virtual time.
 """
 
 from __future__ import annotations
@@ -22,19 +21,19 @@ if TYPE_CHECKING:
 
 
 class SplitDevice(Device, Protocol):
-    """A device whose writes can be begun and completed apart."""
+    """A device whose writes can be started and completed separately."""
 
     def begin(self, file: str, offset: int, data: bytes | memoryview) -> Any:
         """Put a write in flight."""
         ...
 
     def complete(self, in_flight: Any) -> None:
-        """Let it land, or raise what became of it."""
+        """Complete the write, or raise its error."""
         ...
 
 
 class SimSubmitter(Submitter):
-    """One owner's way to a simulated disk."""
+    """A `Submitter` for a simulated disk."""
 
     def __init__(
         self,
@@ -55,13 +54,13 @@ class SimSubmitter(Submitter):
         self._end: Callable[[], None] | None = None
 
     def submit(self, file: str, offset: int, data: bytes | memoryview, on_done: OnDone) -> None:
-        """Start a durable write, and note which way it went."""
+        """Start a durable write, and count whether it ran inline or on the thread."""
         before = self._handed_over
         super().submit(file, offset, data, on_done)
         self._hit("mode:inline" if self._handed_over == before else "mode:thread")
 
     def _has_thread(self) -> bool:
-        """It is simulated."""
+        """Return True: the simulated thread is always available."""
         return True
 
     def _hand_over(self, write: Any) -> None:
@@ -85,10 +84,10 @@ class SimSubmitter(Submitter):
         self._event = self._scheduler.after(self._write_us(), end)
 
     def yield_gil(self) -> None:
-        """There is no other thread."""
+        """Do nothing, because there is no other thread."""
 
     def close(self, timeout_s: float = 5.0) -> bool:
-        """Complete what is in flight, as the thread would be waited for."""
+        """Complete the write in flight, as joining the real thread would."""
         self._is_closed = True
         if self._end is not None:
             assert self._event is not None
@@ -98,7 +97,7 @@ class SimSubmitter(Submitter):
         return True
 
     def forget(self) -> None:
-        """The process is dead: nobody completes its write or hears of it."""
+        """Drop the write in flight, because the process has crashed."""
         if self._event is not None:
             self._event.cancel()
         self._end = None

@@ -1,8 +1,8 @@
-"""Threads of a simulated process: their work is done at an instant of virtual time.
+"""The threads of a simulated process. Each job runs at one instant of virtual time.
 
-A real thread runs beside the loop, so what it does may happen before or after anything the
-loop does. Here it happens whole, at a time that the seed chooses: every order that matters
-to the loop, and no order that only the interpreter knows.
+A real thread runs concurrently with the loop, so its work may happen before or after anything the
+loop does. Here a job runs atomically, at a time that the seed chooses. This covers the orderings
+that the loop can observe, but not thread switches inside a job.
 """
 
 from __future__ import annotations
@@ -21,14 +21,13 @@ if TYPE_CHECKING:
 
 
 def off_loop(function: Callable[[], Any]) -> Any:
-    """Call a function as a thread does: no event loop is running there."""
+    """Call a function without a running event loop, as on another thread."""
     with RunningLoop(None):
         return function()
 
 
 class SimBackgroundJob:
-    """`fusee.io.host.environment.BackgroundJob`: work that is done at its time, or when it is
-    waited for."""
+    """A `BackgroundJob` that runs after a delay in virtual time, or when it is joined."""
 
     def __init__(self, scheduler: Timetable, delay_us: int, work: Callable[[], None]) -> None:
         self._work: Callable[[], None] | None = work
@@ -40,29 +39,28 @@ class SimBackgroundJob:
             off_loop(work)
 
     def join(self, timeout: float | None = None) -> None:
-        """Do it now if it is not done."""
+        """Run the job now if it has not run yet."""
         self._event.cancel()
         self._do()
 
     def forget(self) -> None:
-        """The process is dead: it is never done."""
+        """Drop the job, because the process has crashed."""
         self._event.cancel()
         self._work = None
 
 
 class NoPeriodicCheck:
-    """`fusee.io.host.environment.PeriodicCheck` where no turn takes any time: there is nothing to
-    see."""
+    """A `PeriodicCheck` that never runs, because simulated turns take no time."""
 
     def __init__(self, look: Callable[[], None], period_s: float, name: str) -> None:
         self._look = look
 
     def close(self) -> None:
-        """Look no more."""
+        """Do nothing, because no check is running."""
 
 
 class SimThreads:
-    """`fusee.io.host.environment.Threads`: a pool whose functions take no real time."""
+    """A `Threads` pool whose functions run in virtual time."""
 
     def __init__(
         self, scheduler: Timetable, delay_us: Callable[[], int], threads_max: int, wake: Wake
@@ -84,7 +82,7 @@ class SimThreads:
         on_done: OnResult,
         on_start: Callable[[], None] | None = None,
     ) -> object:
-        """Run a function at an instant after it has started, and report at another."""
+        """Run a function after a random delay, and report its result after another."""
         assert not self._is_closed, "submit after close"
         self.unfinished += 1
 
@@ -126,7 +124,7 @@ class SimThreads:
         self._events.add(event)
 
     def _tell(self, report: Callable[[], None]) -> None:
-        """Report on the owner's loop, some time later."""
+        """Run a callback on the owner's loop after a random delay."""
 
         def tell() -> None:
             if not self._is_closed:
@@ -135,7 +133,7 @@ class SimThreads:
         self._after(lambda: self._wake(tell))
 
     def close(self) -> None:
-        """Tell nobody anything any more."""
+        """Drop all pending jobs and results."""
         self._is_closed = True
         self._waiting.clear()
         for event in self._events:

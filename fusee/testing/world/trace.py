@@ -1,7 +1,7 @@
-"""What happened in a seed: a rolling hash of everything, and the last events as text.
+"""The trace of a seed: a rolling hash of all events, and the most recent events themselves.
 
-The hash is how two runs of a seed are compared, so every event goes into it. Text is made
-only of the last events, and only when somebody asks.
+Two executions of a seed are compared by the hash, so every event goes into it. Only the most recent
+events are kept, and they are formatted on demand.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ EVENTS_KEPT: Final = 400
 
 
 def moment(t_us: int) -> str:
-    """Return a virtual time as people read it, in UTC."""
+    """Format a virtual time as a UTC date and time."""
     return f"{instant(t_us):%Y-%m-%d %H:%M:%S.%f}"
 
 
 class Trace:
-    """Events of one seed, in order. Virtual time only, and numbers and short strings only."""
+    """The events of one seed, in order. They hold only virtual times, numbers and short strings."""
 
     __slots__ = ("_kept", "count", "hash")
 
@@ -38,7 +38,7 @@ class Trace:
         self.hash = crc32(repr(event).encode(), self.hash)
 
     def told(self, events_max: int, leave_out: frozenset[str]) -> list[str]:
-        """Return the last events but for some, with their dates, the oldest first."""
+        """Format the last events with their dates, oldest first, skipping those in `leave_out`."""
         kept = [event for event in self._kept if event[1] not in leave_out][-events_max:]
         return [
             f"{moment(t_us)}  {code:<11} {' '.join(map(str, values))}".rstrip()

@@ -1,11 +1,12 @@
-"""A world: one clock, one disk, one machine on which lives of an application follow each other,
-and the outside, which survives them all.
+"""`World`: one simulated machine with a clock, a disk and a succession of processes.
+
+The scenario and its clients run *outside* the machine, on a loop that survives every process.
 
     world = World(seed, make_registry)
-    world.run(scenario())        a coroutine outside; lives come and go meanwhile
-    world.heal(); ...            from here on nothing goes wrong
+    world.run(scenario())        run a coroutine outside; processes crash and restart meanwhile
+    world.heal(); ...            stop injecting faults
 
-Everything happens in one thread, in an order that the seed alone decides.
+Everything runs in one thread, in an order that depends only on the seed.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ LOGGERS = tuple(map(logging.getLogger, ("fusee", "fusee.node", "fusee.peers", "f
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How a world is furnished."""
+    """The configuration of a simulated machine and its engine."""
 
     sizes: SegmentSizes = SMALL
     flush_ns: int = 80_000
@@ -69,35 +70,35 @@ class Settings:
 
 
 class Watcher:
-    """Hears what matters to checkers. The base hears and says nothing."""
+    """Callbacks through which checkers observe a world. The defaults do nothing."""
 
     def on_boot(self, process: Process) -> None:
-        """A life begins; the disk is as the last one left it."""
+        """Called when a process starts. The disk is as the previous process left it."""
 
     def on_open(self, process: Process) -> None:
-        """The life's engine is open."""
+        """Called when the process's engine has opened."""
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
-        """A write has become durable."""
+        """Called when a write has become durable."""
 
     def on_damage_read(self, process: Process, file: int, unit: int) -> None:
-        """A process asks for a unit that holds something else than was last written there."""
+        """Called when a process reads a damaged unit."""
 
     def on_iterated(self, process: Process) -> None:
-        """The loop of the process has gone round, whatever it did."""
+        """Called after every iteration of the process's loop."""
 
     def on_turned(self, process: Process) -> None:
-        """The process has had an iteration of turns, and there are more to come."""
+        """Called after an iteration when more turns are ready to run."""
 
     def on_idle(self, process: Process) -> None:
-        """The process waits for time to pass or for somebody outside."""
+        """Called when the process waits only for a timer or for a caller."""
 
     def on_end(self, process: Process) -> None:
-        """A life has ended, one way or another."""
+        """Called when a process has crashed or exited."""
 
 
 class World:
-    """Everything around the engine."""
+    """One simulated machine. It starts a new process whenever the previous one ends."""
 
     def __init__(
         self,
@@ -111,7 +112,7 @@ class World:
         events_max: int = EVENTS_MAX,
         beside: World | None = None,
     ) -> None:
-        """`beside` is another machine of the same world: time, outside and trace are shared."""
+        """Create a machine. It shares time, outside loop and trace with `beside`, if given."""
         self.seed = seed
         self.settings = settings or Settings()
         self.plan: FaultPlan = plan or Peace()
@@ -124,17 +125,17 @@ class World:
         self.stores = StoreDisks()
         self.watcher = watcher or Watcher()
         self.function_of: Callable[[Process, StepSpec], Callable[..., Any]] = _its_own
-        """What a process calls for a step."""
+        """Returns the function that a process calls for a step."""
         self.wall_offset_us = 0
         self.process: Process | None = None
         self.lives = 0
         self.recoveries = 0
         self.is_unwinding = False
-        """Whether code runs that in a real process would not: of a dead one, taken apart."""
+        """Whether an ended process is being torn down, which runs code that a real crash skips."""
         self.log: deque[str] = deque(maxlen=LOG_LINES_KEPT)
-        """What the lives logged, the newest lines."""
+        """The most recent log lines of all processes."""
         self.bugs: list[BaseException | str] = [] if beside is None else beside.bugs
-        """What our own code raised where nobody expects anything."""
+        """Unexpected exceptions from Fusee or the simulator."""
         if beside is None:
             self.outside = HostLoop(self.scheduler, self._on_outside_error, _nothing)
         else:
@@ -149,7 +150,7 @@ class World:
 
     @property
     def now_us(self) -> int:
-        """The true time."""
+        """The true virtual time, without the machine's clock error."""
         return self.scheduler.now_us
 
     def wall_us(self) -> int:
@@ -159,7 +160,7 @@ class World:
         return now_us + drift_us + self.wall_offset_us
 
     def run(self, scenario: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine outside to its end, and with it whatever happens meanwhile."""
+        """Run the simulation until a coroutine on the outside loop has finished."""
         task = self.outside.create_task(scenario)
         if self.process is None and not self._is_shut:
             self._boot()
@@ -170,7 +171,7 @@ class World:
 
     @contextmanager
     def _logged(self) -> Generator[None, None, None]:
-        """Keep what the engine logs meanwhile: it is this world's, not the real one's."""
+        """Capture Fusee's log records in `self.log`, and keep them from the real handlers."""
 
         def keep(record: logging.LogRecord) -> bool:
             if not self.is_unwinding and not _is_of_the_dead(record):
@@ -188,18 +189,16 @@ class World:
     def _step(self, task: asyncio.Task[Any]) -> None:
         if self.scheduler.events_run >= self._events_max:
             task.cancel()
-            raise Endless(
-                f"{self._events_max:,} events were not enough, and somebody outside still waits"
-            )
+            raise Endless(f"a caller is still waiting after {self._events_max:,} events")
         if not self.scheduler.run_next():
             task.cancel()
-            raise Stuck("nothing will ever happen again, and somebody outside still waits")
+            raise Stuck("a caller is still waiting, but no further event is scheduled")
 
-    # ------------------------------------------------------------ lives
+    # ------------------------------------------------------------ processes
 
     def _boot(self) -> None:
         if self._is_shut or self.process is not None:
-            return  # Whoever ran the world meanwhile has started the next life already.
+            return  # A call of `run` may have started the next process already.
         self.lives += 1
         self.trace.add(self.now_us, "boot", self.lives)
         process = self.process = self._make_process(self._make_registry())
@@ -209,7 +208,7 @@ class World:
         return Process(self, self.lives, registry)
 
     def on_open(self, process: Process) -> None:
-        """A life serves."""
+        """Record that a process has opened, and wake the callers that wait for one."""
         self.recoveries += self.lives > 1
         self.trace.add(self.now_us, "open", process.number)
         self.watcher.on_open(process)
@@ -219,14 +218,14 @@ class World:
                 future.set_result(process)
 
     def on_death(self, process: Process) -> None:
-        """A process died; another one is started, as whoever runs it would do."""
+        """Handle a crash: schedule a restart, as a supervisor would."""
         self.trace.add(self.now_us, "dead", process.number)
         self.watcher.on_end(process)
         self._bury_soon(process)
         self._restart()
 
     def on_exit(self, process: Process) -> None:
-        """A process ended by itself."""
+        """Handle a process's exit: schedule a restart, unless it could not open the directory."""
         self.trace.add(self.now_us, "exit", process.number)
         self.stores.close()
         self.watcher.on_end(process)
@@ -235,7 +234,7 @@ class World:
             self._restart()
 
     def _bury_soon(self, process: Process) -> None:
-        """Take a process apart that has ended, once nothing of it is on the stack any more."""
+        """Schedule the teardown of an ended process for when none of its code is on the stack."""
         self._unburied.append(process)
         self.scheduler.after(0, self._bury)
 
@@ -245,7 +244,7 @@ class World:
 
     @contextmanager
     def unwinding(self) -> Generator[None, None, None]:
-        """Take something apart: nothing that its code does meanwhile is heard."""
+        """Mark a teardown, during which log lines and guard violations are ignored."""
         outer, self.is_unwinding = self.is_unwinding, True
         try:
             yield
@@ -258,21 +257,21 @@ class World:
         self.scheduler.after(delay_us, self._boot)
 
     def evict(self) -> None:
-        """Take every run out of the memory of the process that runs."""
+        """Evict every run of the current process."""
         if self.process is not None and self.process.is_open:
             self.process.evict()
 
     def crash(self) -> None:
-        """Kill the process that runs, if one does."""
+        """Kill the current process, if there is one."""
         if self.process is not None:
             self.process.die()
 
     def heal(self) -> None:
-        """From here on nothing goes wrong."""
+        """Stop injecting faults."""
         self.plan = Peace()
 
     def abandon(self) -> None:
-        """Take everything apart, wherever it is."""
+        """Kill the process and tear everything down, without a clean close."""
         self._is_shut = True
         process = self.process
         with self._logged():
@@ -282,12 +281,12 @@ class World:
             self._discard_outside()
 
     def _discard_outside(self) -> None:
-        """Unwind whoever still waits outside."""
+        """Close the coroutines that still wait on the outside loop."""
         with self.unwinding():
             self.outside.discard()
 
     def dismantle(self) -> None:
-        """Let go of disk, processes and callers: the world is over, whoever still holds it."""
+        """Free the disk, processes and callers, even if the world is still referenced."""
         self._discard_outside()
         self.disk.wipe()
         self.process = None
@@ -295,10 +294,10 @@ class World:
         self.bugs.clear()
 
     def shut(self) -> None:
-        """End: the last process closes, and none follows."""
+        """Close the current process cleanly, and start no other."""
         self._is_shut = True
         with self._logged():
-            self._discard_outside()  # First: who comes again and again would never end.
+            self._discard_outside()  # First, because a client that retries would never stop.
             if self.process is not None and self.process.is_open:
                 self.process.close()
             while self.scheduler.run_next():
@@ -308,13 +307,13 @@ class World:
     # ------------------------------------------------------------ from outside
 
     async def sleep(self, time_s: float) -> None:
-        """Let time pass outside."""
+        """Sleep on the outside loop."""
         future: asyncio.Future[None] = self.outside.create_future()
         self.scheduler.after(round(time_s * 1e6), lambda: _settle(future, None))
         await future
 
     async def serving(self) -> Process:
-        """Return a process that serves, waiting for one."""
+        """Return the current process, waiting until one is open."""
         process = self.process
         if process is not None and process.is_open:
             return process
@@ -327,7 +326,7 @@ class World:
         make: Callable[[Engine], Awaitable[T]],
         seen: Callable[[Process, T | None, BaseException | None], None],
     ) -> Answer | None:
-        """Call the engine that serves; None when the line broke, whatever had happened by then."""
+        """Call the engine once. Return None if the process ends first: the outcome is unknown."""
         process = await self.serving()
         future: asyncio.Future[Answer | None] = self.outside.create_future()
 
@@ -348,7 +347,7 @@ class World:
         make: Callable[[Engine], Awaitable[T]],
         seen: Callable[[Process, T | None, BaseException | None], None] | None = None,
     ) -> T:
-        """Call until somebody answers. `make` must ask for the same thing each time."""
+        """Retry a call until a process replies. `make` must make the same request each time."""
         while True:
             answer = await self.attempt(make, seen or _unseen)
             if answer is not None:
@@ -363,7 +362,7 @@ class World:
     # ------------------------------------------------------------ findings
 
     def on_error(self, text: str, error: BaseException | None) -> None:
-        """Our own code raised where nobody expects anything."""
+        """Record an unexpected exception from Fusee or the simulator."""
         self.bugs.append(error or text)
 
     def _on_outside_error(self, context: dict[str, Any]) -> None:
@@ -372,7 +371,7 @@ class World:
 
 
 def _is_of_the_dead(record: logging.LogRecord) -> bool:
-    """Whether an engine says that it has stopped, because its process has died."""
+    """Whether a log record only reports that an engine stopped because of a simulated crash."""
     return isinstance(record.args, tuple) and repr(PowerLost()) in record.args
 
 
@@ -386,8 +385,8 @@ def _its_own(process: Process, spec: StepSpec) -> Callable[..., Any]:
 
 
 def _nothing() -> None:
-    """Nobody watches the outside."""
+    """Do nothing: iterations of the outside loop are not observed."""
 
 
 def _unseen(process: Process, value: object, error: BaseException | None) -> None:
-    """Nobody checks this answer."""
+    """Do nothing: this reply is not checked."""
