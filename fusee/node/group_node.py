@@ -25,14 +25,13 @@ from fusee.base.errors import EngineStopped
 from fusee.base.ids import OpNumber, Reign, Ticket
 from fusee.engine.commit_log import Leading, Stopped
 from fusee.log.recovery.replica_scan import MemberBarred
-from fusee.node.admin.pending_reconfigs import PendingReconfigs
+from fusee.node.admin.reconfig import PendingReconfigs
 from fusee.node.batch_cache import CommittedBatchCache
 from fusee.node.channel import NodeSnapshot, Reached, first_news, following_of
 from fusee.node.group_clock import look_at
 from fusee.node.handover_policy import HandoverPolicy
-from fusee.node.idle_sealer import IdleSealer
 from fusee.node.lag import LagMeter
-from fusee.node.log_scrubber import LogScrubber
+from fusee.node.log_maintenance import IdleSealer, LogScrubber
 from fusee.node.status import StatusTracker
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
@@ -48,7 +47,7 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Member
     from fusee.node.channel import AppendRequest
     from fusee.node.checkpoint_worker import CheckpointWorker
-    from fusee.node.group_storage import GroupStorage
+    from fusee.node.storage import GroupStorage
     from fusee.node.transport import Transport
     from fusee.vr.checkpoint.store_duties import StoreOutcome
     from fusee.vr.clocks import TimeBounds

@@ -22,8 +22,8 @@ from contextlib import suppress
 from threading import Thread
 from typing import TYPE_CHECKING, Protocol
 
-from fusee.io.host.serial_executor import SerialExecutor
-from fusee.io.host.switch_interval import SHORT_SWITCHES
+from fusee.io.host.background import SerialExecutor
+from fusee.io.host.gil import SHORT_SWITCHES
 from fusee.io.host.wakeup import Wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
@@ -34,7 +34,7 @@ from fusee.node.change_reporter import ChangeReporter
 from fusee.node.checkpoint_worker import CheckpointWorker
 from fusee.node.group_clock import ClockWatch
 from fusee.node.group_node import GroupNode
-from fusee.node.lag_probe import LagProbe
+from fusee.node.lag import LagProbe
 from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
@@ -50,8 +50,8 @@ if TYPE_CHECKING:
     from fusee.node.batch_cache import CommittedBatchCache
     from fusee.node.channel import AppendRequest, NodeSnapshot
     from fusee.node.checkpoint_worker import CheckpointStore
-    from fusee.node.group_storage import GroupStorage
     from fusee.node.history_file import HistoryFile
+    from fusee.node.storage import GroupStorage
     from fusee.node.transport import Transport
     from fusee.vr.clocks import TimeBounds
     from fusee.vr.state import ReplicaState

@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from fusee.log.batch import Batch
+    from fusee.log.superblock import BatchId
+    from fusee.vr.ready import Duty, ReadLog
 
 
 class Storage(Protocol):
@@ -36,4 +38,41 @@ class Storage(Protocol):
 
         Raises OSError if they cannot be read now.
         """
+        ...
+
+
+class GroupStorage(Protocol):
+    """The log and superblock of a replica in a group. Use it on the node's thread."""
+
+    def submit(self, duty: Duty, on_done: Callable[[BaseException | None], None]) -> None:
+        """Make a duty durable, then call `on_done` on the node's thread, with the error if any.
+
+        A replica has at most one duty of each kind in progress. Duties take effect in the order of
+        submission. After an error, nothing more becomes durable.
+        """
+        ...
+
+    def read(self, asked: ReadLog) -> Sequence[Batch]:
+        """Return the readable batches among those that a peer requested."""
+        ...
+
+    def batches(self, from_op: int, until_op: int, bytes_max: int) -> Sequence[Batch]:
+        """Return durable batches for the local engine, at least one if the first is readable."""
+        ...
+
+    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+        """Read a part of the log, starting at an op, to check that it is still readable (H-5).
+
+        Return the op at which to continue (0 at the end), and an unreadable batch if one was found.
+        The position then does not advance until that batch and those before it are repaired.
+        """
+        ...
+
+    @property
+    def wants_seal(self) -> bool:
+        """Whether the log is idle, and no later frame witnesses its last batch yet (S-7)."""
+        ...
+
+    def submit_seal(self, on_done: Callable[[BaseException | None], None]) -> None:
+        """Write a seal, which proves that all earlier frames were durable."""
         ...

@@ -14,9 +14,8 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import DirectoryRefused, EngineError
-from fusee.io.disk.directory import check_platform, kept_closed
+from fusee.io.disk.directory import check_platform, find_holder, kept_closed
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.disk.lock_holder import find_holder
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb

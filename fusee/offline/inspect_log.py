@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError
-from fusee.io.disk.lock_holder import find_holder
+from fusee.io.disk.directory import find_holder
 from fusee.log import superblock as sb
 from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.batch import BatchKind
-from fusee.node.log_scrubber import LogScrubber
+from fusee.node.log_maintenance import LogScrubber
 from fusee.vr.checkpoint.store_duties import Made, Ruined
 from fusee.vr.messages import PrepareOk
 from fusee.vr.ready import Install, Keep, Ready

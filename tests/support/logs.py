@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from fusee.io.wal.files import NewGroup
-from fusee.io.wal.recovery_report import RecoveryReport
-from fusee.io.wal.standalone import StandaloneLog
+from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
 from fusee.log.batch import Batch, build_batch
 from fusee.log.segment import SegmentSizes
 from tests.support.ram_device import RamDevice

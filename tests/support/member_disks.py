@@ -18,7 +18,7 @@ OnDone = Callable[[BaseException | None], None]
 
 
 class DiskStorage:
-    """Implements `node.group_storage.GroupStorage` over the disk that the simulator has.
+    """Implements `node.storage.GroupStorage` over the disk that the simulator has.
 
     `later` is how a duty ends: called with a function, it calls that some time. By default a
     duty ends while it is submitted.

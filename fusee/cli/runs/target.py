@@ -21,8 +21,7 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of
 from fusee.cli.group_target import GroupTarget, optional_group_options
 from fusee.cli.options import dir_option, timeout_option
 from fusee.cli.runs.remote_target import ask_replicas
-from fusee.io.disk.directory import LockHolder
-from fusee.io.disk.lock_holder import find_holder
+from fusee.io.disk.directory import LockHolder, find_holder
 from fusee.offline.directory import DirectoryChanged, check_directory, read_superblock
 
 A = TypeVar("A", bound=Answer)

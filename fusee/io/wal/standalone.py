@@ -27,7 +27,6 @@ from fusee.io.wal.files import (
     save_superblock,
 )
 from fusee.io.wal.log_base import WriteAheadLog
-from fusee.io.wal.recovery_report import RecoveryReport
 from fusee.log.boot import next_boot
 from fusee.log.device import NotBegun
 from fusee.log.frame import SEAL_BYTES, FrameKind, encode_frame_into, frame_bytes
@@ -42,13 +41,39 @@ if TYPE_CHECKING:
 
     from fusee.log.batch import Batch
     from fusee.log.device import Device, Submitter
+    from fusee.log.recovery.log_end import LogEnd
     from fusee.log.segment_writer import SegmentPlan
     from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
 
     Done = Callable[[BaseException | None], None]
     _Held = tuple[Batch, int, Done]
 
+
 _BATCH = FrameKind.BATCH
+
+
+class RecoveryReport(msgspec.Struct, frozen=True):
+    """An open log, and what recovery found."""
+
+    log: StandaloneLog
+    superblock: Superblock
+    end: LogEnd
+    ts_us: int
+    """Group time never goes below this."""
+    repaired_copies: tuple[int, ...]
+    is_new: bool
+
+    @property
+    def reports(self) -> tuple[str, ...]:
+        """Warnings for the operator. Empty after a normal open."""
+        lines: list[str] = []
+        if self.end.report:
+            lines.append(self.end.report)
+        if self.repaired_copies:
+            lines.append(
+                f"superblock: copies {list(self.repaired_copies)} were damaged or lost; rewritten"
+            )
+        return tuple(lines)
 
 
 class LogTrimmed(LookupError):

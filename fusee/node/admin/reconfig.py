@@ -17,16 +17,53 @@ from fusee.wire.admin_messages import Grow, Replaced, RequestRefusal, RequestRef
 from fusee.wire.member_table import is_table
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.log.superblock import Member
     from fusee.node.group_node import GroupNode
     from fusee.vr.reconfig.members import MemberTable
+    from fusee.vr.replica import Replica
     from fusee.wire.admin_messages import RaiseLevel, Replace
     from fusee.wire.hello import LocalIdentity
+
 
 GROWTH = 2
 """The number of members that join at once: one grows to three, and three to five."""
 SILENT_MS = 1_000
 """A learner that is silent for this long is reported as not answering, however small its lag."""
+
+
+class PendingReconfigs:
+    """Tracks the reconfiguration that operators wait for, until the group commits it (M-11)."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._wished: tuple[Member, ...] = ()
+        self._level = 0
+        self._waiting: list[Callable[[bool], object]] = []
+
+    def add(
+        self, members: tuple[Member, ...], then: Callable[[bool], object], level: int = 0
+    ) -> None:
+        """Request a member table and format level. `then` receives whether they were committed."""
+        if self._replica.wish(members, level):
+            self._wished, self._level = members, level
+            self._waiting.append(then)
+        else:
+            then(False)
+
+    def look(self) -> None:
+        """Answer the waiters if the change was committed or abandoned."""
+        state = self._replica.state
+        if self._waiting and state.wish is None:
+            table = state.table
+            self.end(is_done=table.members == self._wished and table.format_level >= self._level)
+
+    def end(self, *, is_done: bool) -> None:
+        """Answer all waiters."""
+        waiting, self._waiting = self._waiting, []
+        for then in waiting:
+            then(is_done)
 
 
 class ReconfigRequests:

@@ -25,8 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.io.wal.recovery_report import RecoveryReport
-    from fusee.io.wal.standalone import StandaloneLog
+    from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
     from fusee.log.batch import Batch
     from fusee.store.database import Database
     from fusee.store.location import DatabaseLocation

@@ -12,7 +12,7 @@ from fusee.log.superblock import UncertainOps
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.io.wal.recovery_report import RecoveryReport
+    from fusee.io.wal.standalone import RecoveryReport
     from fusee.log.batch import Batch
     from fusee.log.superblock import Superblock
     from fusee.testing.checkers.recovery_oracle import Forecast

@@ -12,8 +12,13 @@ import pytest
 
 from fusee.base.errors import DirectoryLocked, DirectoryRefused
 from fusee.io.disk.calibration import CALIBRATION_FILE
-from fusee.io.disk.directory import LOCK_FILE, Directory, check_file_system, kept_closed
-from fusee.io.disk.lock_holder import find_holder
+from fusee.io.disk.directory import (
+    LOCK_FILE,
+    Directory,
+    check_file_system,
+    find_holder,
+    kept_closed,
+)
 from fusee.io.disk.mounts import Mount
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="becoming another user needs root")

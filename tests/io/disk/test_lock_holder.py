@@ -6,8 +6,7 @@ import os
 
 import pytest
 
-from fusee.io.disk.directory import Directory, LockHolder
-from fusee.io.disk.lock_holder import find_holder, holder_among
+from fusee.io.disk.directory import Directory, LockHolder, find_holder, holder_among
 
 NAMED = LockHolder(712, "here", "2026-06-02T14:22:09+00:00")
 LOCKS = """\

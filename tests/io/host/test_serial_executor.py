@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import threading
 
+from fusee.io.host.background import SerialExecutor
 from fusee.io.host.environment import Environment
-from fusee.io.host.serial_executor import SerialExecutor
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.wal.maintenance import LogMaintenance
 from tests.embed.lifecycle.test_few_threads import no_more_threads
