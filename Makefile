@@ -1,4 +1,4 @@
-# One command for each thing a person does here; CONTRIBUTING.md says when.
+# The commands for working on Fusee. CONTRIBUTING.md says when to use each.
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
@@ -12,7 +12,7 @@ PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 p
 	&& { command -v $$p; break; }; done)
 endif
 
-# Nothing is installed again until pyproject.toml or the Python changes.
+# The environments are reinstalled only when pyproject.toml or the Python version changes.
 KEY := $(shell { cat pyproject.toml; $(PYTHON) -VV 2>&1; } | cksum | cut -d' ' -f1)
 PROJECT := .venv/.project-$(KEY)
 DEV := .venv/.dev-$(KEY)
@@ -30,37 +30,37 @@ JOBS ?= 3
 PYTEST_OPTIONS := -q -n $(JOBS) --dist worksteal
 PYTEST := $(BIN)/python -m pytest $(PYTEST_OPTIONS)
 
-help: ## this list
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
-demo: $(PROJECT) ## kill an engine in mid-flight, several times, and check what it did
+demo: $(PROJECT) ## kill an engine several times while it processes orders, and check the result
 	@$(BIN)/python -m examples.checkout
 
-demo-cluster: $(CLUSTER) ## kill the primary of a group five times, and check what the group did
+demo-cluster: $(CLUSTER) ## kill the primary of a group five times while it processes orders, and check the result
 	@$(BIN)/python -m cluster.local.demo
 
 demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
 	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
 
-test: lint types unit ## lint, types, and every test that is not marked slow
+test: lint types unit ## run lint, type checks, and every test that is not marked slow
 
-test-all: test test-slow test-evict test-pythons test-floors test-loops ## also the slow tests, other Pythons, the oldest dependencies and uvloop
+test-all: test test-slow test-evict test-pythons test-floors test-loops ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
 
-lint: $(DEV) ## ruff, and import-linter's floors and purity contract
+lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@PYTHONPATH=. $(BIN)/lint-imports --no-logo --no-cache
 
-types: $(DEV) ## pyright strict and mypy strict, on the package and on code that uses it as a user would
+types: $(DEV) ## run pyright and mypy in strict mode, on the package and on sample user code
 	@$(BIN)/pyright & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
 
 unit: $(DEV)
 	@$(PYTEST) -m 'not slow'
 
-test-slow: $(DEV) ## the tests that are marked slow
+test-slow: $(DEV) ## run the tests that are marked slow
 	@$(PYTEST) -m slow
 
-# The part of `make evict` that covers most of what runs do.
+# A subset of `make evict` that covers most workflow features.
 EVICTED := $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
 	$(addprefix messages/test_,queries signals undelivered_outcomes) \
 	$(addprefix replay/test_,asyncio evicted_runs) \
@@ -69,10 +69,10 @@ EVICTED := $(addprefix runs/test_,continue_as_new ends search_attributes starts)
 test-evict: $(DEV)
 	@$(PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
 
-test-pythons: $(DEV) ## the tests that depend on the interpreter, on each other supported Python
+test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
 	@.ci/other-pythons $(BIN)/python $(VERSIONS)
 
-test-floors: $(PROJECT) ## the tests that use a dependency, on the lowest version of each and on SQLite 3.34
+test-floors: $(PROJECT) ## test with the lowest supported version of each dependency, and with SQLite 3.34
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
 
 # If test-pythons has set up 3.14, use it: this also covers real processes on that version.
@@ -82,19 +82,19 @@ LOOP_TESTS := $(addprefix tests/,admin cli client compat embed engine executor i
 GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
 	embed/group/test_replicas.py test_loop_option.py)
 
-test-loops: $(DEV) ## engine, group and CLI tests on uvloop; group tests as if uvloop were not installed
+test-loops: $(DEV) ## run the engine, group and CLI tests on uvloop, and the group tests without it
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_TESTS)
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop asyncio $(GROUP_TESTS)
 
-evict: $(DEV) ## all tests that start no process, on engines that replay each run after each of its operations
+evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
 
-check-quick: $(DEV) ## style, and the tests that are not slow and start no process; stops at the first failure
+check-quick: $(DEV) ## run ruff and the fast in-process tests; stop at the first failure
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(PYTEST) -x -m 'not slow and not real'
 
-sim: sim-seeds ## fresh seeds of one node, known ones of groups, the directed scenarios, and a bug that must be caught
+sim: sim-seeds ## simulate new seeds of one node, fixed seeds of groups, the scenarios, and one deliberate bug
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
 
@@ -108,31 +108,31 @@ sim-seeds: $(DEV)
 	@$(BIN)/python -m sim.swarm --level group --seeds 0:300
 	@$(BIN)/python -m sim.swarm --level cluster --seeds 0:70
 
-# Not in CI while one seed in some thousand finds something new, whatever was changed: sim/RESULTS.md.
-sim-groups: $(DEV) ## twenty minutes of fresh seeds at the levels of groups
+# CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
+sim-groups: $(DEV) ## simulate groups with new seeds for twenty minutes
 	@$(BIN)/python -m sim.swarm --level protocol --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level node --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
 
-# Takes a Python that is linked to libsqlite3. `make test-all` has some seeds of each, where it is.
-sim-files: $(DEV) ## ten minutes of fresh seeds with faults below SQLite: under a store, an engine, a group
+# Needs a Python that is linked to libsqlite3. On such a Python, `make test-all` runs a few of these seeds.
+sim-files: $(DEV) ## simulate file faults below SQLite with new seeds for ten minutes
 	@$(BIN)/python -m sim.swarm --level files --seeds fresh --minutes 2
 	@$(BIN)/python -m sim.swarm --level full --workload files --seeds fresh --minutes 4
 	@$(BIN)/python -m sim.swarm --level cluster --workload files --seeds fresh --minutes 4
 
-tla: $(TLC) ## search the TLA+ models, and each with a bug that must be found; needs Java
+tla: $(TLC) ## check the TLA+ models and their deliberate bugs; needs Java
 	@$(BIN)/python -m tla.check $(MODELS)
 	@$(BIN)/python -m tla.traces --seeds 0:8
 
 tla-tools: $(TLC) # Only install TLC.
 
-tla-nightly: $(TLC) # The same within larger bounds, and many transcripts: for hours.
+tla-nightly: $(TLC) # Like `make tla`, with larger bounds and many traces. Takes hours.
 	@$(BIN)/python -m tla.traces --seeds 0:2000
 	@$(BIN)/python -m tla.check --nightly $(MODELS)
 
 PROMTOOL ?= promtool
-alerts: $(DEV) ## test the alerts, and lint what a replica exposes; needs promtool, of Prometheus
+alerts: $(DEV) ## test the alert rules and lint a replica's metrics; needs Prometheus's promtool
 	@$(PROMTOOL) check rules --lint-fatal cluster/prometheus/fusee.rules.yml
 	@$(PROMTOOL) test rules cluster/prometheus/fusee.rules.test.yml
 	@$(BIN)/python -m tests.admin.scrapes | $(PROMTOOL) check metrics
@@ -152,13 +152,13 @@ WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
 	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
-bench: $(PROJECT) ## the measurements of bench/README.md, as ratios taken in one run
+bench: $(PROJECT) ## run the benchmarks of bench/README.md, which report ratios measured in one run
 	@$(BIN)/python -m bench $(ARGS)
 
 bench-engines: $(PROJECT) ## compare with other engines, which it installs and starts on loopback
 	@$(BIN)/python -m bench.engines $(ARGS)
 
-clean: ## remove what the other targets made
+clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
