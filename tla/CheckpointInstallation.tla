@@ -1,26 +1,28 @@
 ----------------------- MODULE CheckpointInstallation -----------------------
-(* Logs are let go of below checkpoints, and who is behind takes one.        *)
+(* Members trim their logs below checkpoints, and a lagging member installs  *)
+(* a checkpoint.                                                             *)
 (*                                                                           *)
-(* One view: member 0 orders, 2 still has the log of an older one. Only what *)
-(* is durable is kept here, so a crash changes nothing, and what holds must  *)
-(* hold in every state. Taking a checkpoint changes nothing either, until it *)
-(* is installed in one step. Every batch is a mark, where stores make one.   *)
+(* There is one view. Member 0 is its primary, and member 2 starts with the  *)
+(* log of an older view. The model holds only durable state, so a crash      *)
+(* changes nothing and the invariants must hold in every state. A fetched    *)
+(* checkpoint has no effect until it is installed, in one step. Every batch  *)
+(* counts as a mark, at which the stores make a checkpoint.                  *)
 EXTENDS Naturals, Sequences, FiniteSets
 
-CONSTANTS OpMax,    \* length of the log
-          HolesMax, \* members at a time with a batch that they cannot read
-          Bug       \* the rule that is taken away, "none" for none
+CONSTANTS OpMax,    \* the maximum log length
+          HolesMax, \* how many members may have a damaged batch at once
+          Bug       \* the rule to remove, or "none"
 
 Members == 0..2
 IsQuorum(set) == Cardinality(set) >= 2
 
 VARIABLES
-    log,   \* of each member: batches behind `base`, "new" ones or of the older view
-    hole,  \* of each member: the op that it cannot read, 0 for none
-    store, \* of each member: up to where it says to be, and really is
-    before, \* the checkpoint before that, of each member
-    hand,  \* the checkpoint that a member has built beside its store, 0 for none
-    acked  \* so much each member has acknowledged in this view
+    log,   \* each member's batches after `base`: "new", or "old" from the older view
+    hole,  \* each member's damaged op, or 0
+    store, \* each member's store: its recorded position, and that of its rows
+    before, \* each member's previous checkpoint
+    hand,  \* the checkpoint that each member has fetched but not installed, or 0
+    acked  \* the last op that each member has acknowledged in this view
 
 vars == <<log, hole, store, before, hand, acked>>
 
@@ -40,7 +42,7 @@ Init ==
     /\ hand = [m \in Members |-> 0]
     /\ acked = [m \in Members |-> 0]
 
-(* So much of the own log can be vouched for.                                *)
+(* The last op up to which a member's log is intact and from this view.      *)
 Whole(m) == IF IsOld(m) THEN 0 ELSE IF hole[m] = 0 THEN Head_(m) ELSE hole[m] - 1
 Decided == Max({op \in 0..OpMax : IsQuorum({m \in Members : acked[m] >= op})})
 
@@ -57,7 +59,7 @@ Take(m) ==
     /\ acked' = [acked EXCEPT ![m] = IF hole[m] = 0 THEN Head_(m) + 1 ELSE @]
     /\ UNCHANGED <<hole, store, before, hand>>
 
-(* The log of this view takes the place of an older one (I-1).               *)
+(* The log of this view replaces an older one (I-1).                         *)
 Follow(m) ==
     /\ IsOld(m)
     /\ \E n \in Members : /\ ~IsOld(n) /\ log[n].base = 0 /\ hole[n] = 0
@@ -75,7 +77,8 @@ Repair(m) ==
     /\ hole' = [hole EXCEPT ![m] = 0] /\ acked' = [acked EXCEPT ![m] = Head_(m)]
     /\ UNCHANGED <<log, store, before, hand>>
 
-(* C-2: the store applies what is decided, and durable here.                 *)
+(* The store applies only batches that are committed and durable on this     *)
+(* member (C-2).                                                             *)
 Apply(m) ==
     LET op == store[m][1] + 1 IN
     /\ op <= Decided /\ (op <= Whole(m) \/ Bug = "store_ahead_of_log")
@@ -83,8 +86,9 @@ Apply(m) ==
     /\ before' = [before EXCEPT ![m] = store[m][1]]
     /\ UNCHANGED <<log, hole, hand, acked>>
 
-(* C-4: what goes is in the stores of a quorum, and there is a later one     *)
-(* here. C-5: who is only about to have a checkpoint does not count.         *)
+(* A member trims only batches that are in the stores of a quorum, and only  *)
+(* up to its previous checkpoint (C-4). A checkpoint that is not installed   *)
+(* yet does not count (C-5).                                                 *)
 Reported(m) == IF Bug = "unfinished_counts" THEN Max({hand[m], store[m][1]}) ELSE store[m][1]
 LetGo(m) ==
     \E op \in (log[m].base + 1)..before[m] :
@@ -98,8 +102,9 @@ Fetch(m) ==
                           /\ hand' = [hand EXCEPT ![m] = store[n][1]]
     /\ UNCHANGED <<log, hole, store, before, acked>>
 
-(* What the log is behind a checkpoint. C-6: the own one if it goes on there,*)
-(* else that of the view, as far as somebody has it.                         *)
+(* The log after an installed checkpoint: the member's own batches if its    *)
+(* log reaches the checkpoint, or else the view's batches as far as some     *)
+(* member has them (C-6).                                                    *)
 Behind(m, op) ==
     IF ~IsOld(m) /\ Head_(m) >= op
     THEN IF Bug = "suffix_dropped" THEN {<<>>}
@@ -130,17 +135,18 @@ Spec == Init /\ [][Next]_vars
 
 (* ------------------------------------------------------------- invariants *)
 
-(* J7: what was acknowledged is in the store or in the log, but for a hole.  *)
+(* Every acknowledged batch is in the store or in the log, unless it is the  *)
+(* damaged one (J7).                                                         *)
 Truth == \A m \in Members : \A op \in 1..acked[m] :
     op <= store[m][2] \/ InLog(m, op) \/ op = hole[m]
 
-(* Whenever a member stops, it can be opened: the store goes on where the    *)
-(* log begins, is what it says, and the log reaches it.                      *)
+(* A member can restart from any state: its store's recorded position        *)
+(* matches its rows, and lies between the start and the end of its log.      *)
 Opens == \A m \in Members :
     /\ store[m][1] = store[m][2] /\ log[m].base <= store[m][1]
     /\ IsOld(m) \/ store[m][1] <= Head_(m)
 
-(* One store may rot, and one log, and nothing that is decided is gone.      *)
+(* Losing any one store and any one log loses no committed batch.            *)
 Shared == \A rotten, lost \in Members : \A op \in 1..Decided :
     \/ \E m \in Members : hole[m] # 0 /\ m # lost
     \/ \E m \in Members : m # rotten /\ op <= store[m][2]

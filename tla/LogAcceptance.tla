@@ -1,27 +1,29 @@
 --------------------------- MODULE LogAcceptance ---------------------------
-(* What a log says of itself when it is read back, after anything a crash    *)
-(* and one damaged unit may have left.                                       *)
+(* What recovery concludes about a log after any crash and at most one       *)
+(* damaged unit.                                                             *)
 (*                                                                           *)
-(* One recycled segment, a frame to a place, two tagged units to a frame:    *)
-(* the first holds the envelope. Power may be lost at any time; then each    *)
-(* unit of a write in flight has landed or not. Left out: frames of several  *)
-(* blocks, the next segment, disks that lie, and install brackets.           *)
+(* The model has one recycled segment. Each place in it holds one frame, and *)
+(* each frame has two tagged units, the first of which holds the envelope.   *)
+(* Power may be lost at any time, and each unit of a write in flight then    *)
+(* may or may not have reached the disk. The model omits frames of several   *)
+(* blocks, the next segment, disks that lose flushed writes, and install     *)
+(* brackets.                                                                 *)
 EXTENDS Integers, Sequences
 
-CONSTANTS PlaceMax, FlightsMax, \* places of the segment, writes in flight
-          BootMax,              \* processes that write
-          Gap,                  \* a boot begins so far above all before it
-          Bug                   \* the rule that is taken away, "none" for none
+CONSTANTS PlaceMax, FlightsMax, \* places in the segment; writes in flight
+          BootMax,              \* how many successive processes write
+          Gap,                  \* how far a boot's seqs start above all earlier ones
+          Bug                   \* the rule to remove, or "none"
 
-VARIABLES disk,      \* of each place both units: the frames that they are of
+VARIABLES disk,      \* for each place, the frames that its two units belong to
           isUp,
           log,       \* batches, as the newest process has them
           flights,   \* frames in flight, the oldest first
-          next,      \* what the next frame continues: place, seq, prev
+          next,      \* the place, seq and prev of the next frame
           superblock,
-          acked,     \* what was acknowledged, and not reported as lost
-          witnessed, \* so much of it is known from a later frame, too
-          rotten     \* the frame of which a unit was damaged
+          acked,     \* the batches that were acknowledged and not reported as lost
+          witnessed, \* how many of them a later frame records as durable
+          rotten     \* the frame that had a unit damaged
 
 vars == <<disk, isUp, log, flights, next, superblock, acked, witnessed, rotten>>
 
@@ -29,8 +31,9 @@ Places == 1..PlaceMax
 IsPrefix(a, b) == Len(a) <= Len(b) /\ SubSeq(b, 1, Len(a)) = a
 Max(set) == CHOOSE x \in set : \A y \in set : y <= x
 
-(* `log` is the batch with all before it: what its hash proves. `prev` names *)
-(* the frame before on this disk: what the hash of its envelope proves.      *)
+(* `log` is the batch together with all earlier ones, and stands for the     *)
+(* batch's hash. `prev` identifies the previous frame on this disk, and      *)
+(* stands for the hash of its envelope.                                      *)
 Frame(boot, seq, prev, batches, isSeal, durable) == [
     boot |-> boot, seq |-> seq, prev |-> prev, log |-> batches, isSeal |-> isSeal,
     durable |-> durable]
@@ -38,7 +41,7 @@ Origin == <<0, PlaceMax>>
 Garbage == Frame(0, 0, Origin, <<>>, FALSE, 0)
 IsValid(unit) == unit # Garbage
 
-(* An earlier life of the file: the same batches, older seqs.                *)
+(* A frame from the file's earlier use: the same batches, with older seqs.   *)
 Earlier(p) == Frame(0, p, <<0, p - 1>>, [op \in 1..p |-> 0], FALSE, p - 1)
 
 Init ==
@@ -58,11 +61,13 @@ Submit(batches, isSeal) ==
     /\ log' = batches
     /\ UNCHANGED <<disk, isUp, superblock, acked, witnessed, rotten>>
 
-(* A batch may be that of an earlier life, to the byte: a peer has sent it again. *)
+(* A batch may be identical to one from the file's earlier use, because a    *)
+(* peer may send it again.                                                   *)
 AppendBatch == \E batch \in {0, superblock.boot} : Submit(Append(log, batch), FALSE)
 Seal == flights = <<>> /\ Len(acked) > witnessed /\ Submit(log, TRUE)
 
-(* S-3: only what is done without a gap is durable, and may be acknowledged. *)
+(* Only the finished prefix of the writes is durable and may be acknowledged *)
+(* (S-3).                                                                    *)
 Finish ==
     \E i \in 1..Len(flights) :
         /\ ~flights[i].isDone
@@ -94,7 +99,7 @@ Rot ==
 
 (* ----------------------------------------------------------- reading back *)
 
-(* `next_frame`: `last` is the frame accepted before.                        *)
+(* See `next_frame`. `last` is the previously accepted frame.                *)
 Continues(f, last) == Bug = "chain_not_checked" \/
     /\ f.prev = <<last.boot, last.seq>> /\ f.boot <= superblock.boot
     /\ IF f.boot = last.boot THEN f.seq = last.seq + 1 ELSE f.boot > last.boot /\ f.seq > last.seq
@@ -110,7 +115,7 @@ RECURSIVE Walk(_, _)
 Walk(p, last) == IF p <= PlaceMax /\ IsNext(p, last) THEN Walk(p + 1, disk[p][1])
                  ELSE [place |-> p, last |-> last]
 
-(* `find_cause`: the number of the case.                                     *)
+(* See `find_cause`. The result is the number of its case.                   *)
 Cause(p, last) ==
     LET expected == Max({last.seq, PlaceMax}) + 1
         head == disk[p][1]
@@ -141,7 +146,7 @@ Scan ==
         isRefused |-> isWitnessed \/ (isBatchBehind /\ cause = 5),
         isCertain |-> isOlder]
 
-(* `next_boot`: above everything that was ever written.                      *)
+(* See `next_boot`. The new seqs start above all that were ever written.     *)
 Open ==
     /\ ~isUp /\ superblock.boot < BootMax /\ ~Scan.isRefused
     /\ LET end == Scan
@@ -159,16 +164,18 @@ Spec == Init /\ [][Next]_vars
 
 (* ------------------------------------------------------------- invariants *)
 
-(* What is read back was written, in this order, by the newest process or before it. *)
+(* The recovered log is a prefix of the newest process's log.                *)
 NothingStale == ~isUp => IsPrefix(Scan.last.log, log)
 
-(* What was acknowledged is there, or the log says that it may not be.       *)
+(* Every acknowledged batch is recovered, unless recovery refuses the log or *)
+(* reports its end as uncertain.                                             *)
 NothingDropped == ~isUp => \E end \in {Scan} :
     end.isRefused \/ ~end.isCertain \/ IsPrefix(acked, end.last.log)
 
-(* A loss of power is no damage: the log ends, and that is certain.          *)
+(* A power loss alone is never mistaken for damage: the log opens, and its   *)
+(* end is certain.                                                           *)
 PowerIsNoDamage == ~isUp /\ rotten = Garbage => \E end \in {Scan} : ~end.isRefused /\ end.isCertain
 
-(* What a later frame knows to be durable is never given up.                 *)
+(* Recovery never drops a batch that a later frame records as durable.       *)
 WitnessIsHeard == ~isUp => \E end \in {Scan} : end.isRefused \/ witnessed <= Len(end.last.log)
 =============================================================================

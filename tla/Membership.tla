@@ -1,17 +1,18 @@
 ----------------------------- MODULE Membership -----------------------------
-(* Members are replaced, or added, and what was decided stays so.            *)
+(* Replacing or adding members never loses a committed batch.                *)
 (*                                                                           *)
-(* A batch of the log ends an epoch and names the members of the next one.   *)
-(* Views change as in `Replication`, but whoever chooses a log sees its      *)
-(* quorum at one moment, and nothing crashes or is damaged. Who is no member *)
-(* follows as a learner.                                                     *)
+(* A batch in the log ends an epoch and names the members of the next one.   *)
+(* Views change as in `Replication`, except that a new primary reads its     *)
+(* quorum's logs in one step, and there are no crashes or damaged batches. A *)
+(* node that is not a member follows the log as a learner.                   *)
 EXTENDS Naturals, Sequences, FiniteSets
 
 CONSTANTS Change,         \* "replace" one of three, or "grow" from one to three
-          ViewMax, OpMax, \* views, and the length of logs
-          Bug             \* the rule that is taken away, "none" for none
+          ViewMax, OpMax, \* the maximum view and the maximum log length
+          Bug             \* the rule to remove, or "none"
 
-(* By slot. Who takes over a slot is somebody else (M-10).                   *)
+(* The members by slot. A replacement in a slot is a different member        *)
+(* (M-10).                                                                   *)
 Table(e) == IF Change = "replace"
             THEN IF e = 1 THEN <<"a", "b", "c">> ELSE <<"a", "b", "d">>
             ELSE IF e = 1 THEN <<"a">> ELSE <<"a", "b", "c">>
@@ -20,10 +21,10 @@ Nodes == Members(1) \cup Members(2)
 Primary(e, v) == Table(e)[(v % Len(Table(e))) + 1]
 
 VARIABLES
-    epoch, view, \* of each node
-    log,         \* of each node: batches, and the epoch and view whose log it is
-    told,        \* StartView and Prepare: logs, as a primary told them
-    acks         \* PrepareOk: who holds which of these
+    epoch, view, \* each node's epoch and view
+    log,         \* each node's batches, and the epoch and view they belong to
+    told,        \* StartView and Prepare: the logs that primaries have sent
+    acks         \* PrepareOk: which node has acknowledged which log
 
 vars == <<epoch, view, log, told, acks>>
 
@@ -40,7 +41,7 @@ Init ==
 IsNormal(n) == log[n].epoch = epoch[n] /\ log[n].view = view[n]
 Leads(n) == IsNormal(n) /\ n = Primary(epoch[n], view[n])
 
-(* Only members of an epoch have a say in it (M-4, M-7, M-8).                *)
+(* Only the members of an epoch vote in it (M-4, M-7, M-8).                  *)
 IsQuorum(nodes, e) ==
     LET voters == IF Bug = "learners_count" THEN Nodes ELSE Members(e)
     IN 2 * Cardinality(nodes \cap voters) > Cardinality(Members(e))
@@ -49,7 +50,7 @@ Decided(l) == l.batches # <<>> /\ IsQuorum({n \in Nodes : \E ack \in acks :
     /\ ack[1] = n /\ ack[2].epoch = l.epoch /\ ack[2].view = l.view
     /\ IsPrefix(l.batches, ack[2].batches)}, l.epoch)
 
-(* M-2: nothing is ordered behind the batch that ends the epoch.             *)
+(* The primary proposes nothing after the batch that ends its epoch (M-2).   *)
 Order(n) ==
     /\ Leads(n) /\ Len(log[n].batches) < OpMax
     /\ epoch[n] = 1 /\ HasEnded(log[n]) => Bug = "epoch_goes_on"
@@ -66,8 +67,8 @@ Take(n) ==
         /\ log' = [log EXCEPT ![n] = t] /\ acks' = acks \cup {<<n, t>>}
     /\ UNCHANGED <<epoch, view, told>>
 
-(* M-9: in force are the members that a decided batch names. They have no    *)
-(* view yet (M-3).                                                           *)
+(* New members take effect once the batch that names them is committed       *)
+(* (M-9). Their epoch starts with a view change (M-3).                       *)
 EndEpoch(n) ==
     /\ epoch[n] = 1 /\ HasEnded(log[n]) /\ view[n] < ViewMax
     /\ \/ \E t \in told : HasEnded(t) /\ Decided(t) /\ IsPrefix(t.batches, log[n].batches)
@@ -80,27 +81,28 @@ Enter(n) ==
     /\ view' = [view EXCEPT ![n] = @ + 1]
     /\ UNCHANGED <<epoch, log, told, acks>>
 
-(* A log view counts only together with its epoch: who has not heard that    *)
-(* epoch 1 has ended may go on to any view of it.                            *)
+(* Log views are compared only within an epoch, because a node that has      *)
+(* missed the end of epoch 1 may reach any view in that epoch.               *)
 IsNewer(a, b) ==
     LET first == IF Bug = "log_view_without_epoch" THEN <<0, 0>> ELSE <<a.epoch, b.epoch>>
     IN \/ first[1] > first[2]
        \/ first[1] = first[2] /\ a.view > b.view
        \/ first[1] = first[2] /\ a.view = b.view /\ Len(a.batches) > Len(b.batches)
 
-(* M-5: who is behind is told that its epoch has ended. Its log stays.       *)
+(* A lagging node learns that its epoch has ended, and keeps its log (M-5).  *)
 Hear(n) ==
     /\ epoch[n] = 1 /\ view[n] < ViewMax /\ \E m \in Nodes : epoch[m] = 2
     /\ epoch' = [epoch EXCEPT ![n] = 2] /\ view' = [view EXCEPT ![n] = @ + 1]
     /\ UNCHANGED <<log, told, acks>>
 
-(* What ended the last epoch is known to all: a log that begins one reaches  *)
-(* there, whoever reports.                                                   *)
+(* Every node of the new epoch knows the batch that ended the old one. The   *)
+(* first log of the new epoch includes that batch, whichever members report. *)
 Ended == LET logs == {t \in told : HasEnded(t) /\ Decided(t)}
          IN IF logs = {} THEN <<>> ELSE (CHOOSE t \in logs : TRUE).batches
 Chosen(l, e) == IF l.epoch = e \/ HasEnded(l) THEN l.batches ELSE Ended
 
-(* M-3, M-5: a quorum of the epoch, all of whom know that it has begun.      *)
+(* A view change needs a quorum of the epoch's members, all of which have    *)
+(* entered the epoch (M-3, M-5).                                             *)
 Choose(n) ==
     /\ ~IsNormal(n) /\ n = Primary(epoch[n], view[n])
     /\ \E from \in SUBSET {m \in Nodes :
@@ -112,7 +114,8 @@ Choose(n) ==
     /\ told' = told \cup {log'[n]} /\ acks' = acks \cup {<<n, log'[n]>>}
     /\ UNCHANGED <<epoch, view>>
 
-(* Also how a learner, or who has missed the end of an epoch, comes to know. *)
+(* This is also how a learner catches up, or a node that missed the end of   *)
+(* an epoch.                                                                 *)
 Follow(n) ==
     /\ \E t \in told :
         /\ t.epoch >= epoch[n] /\ t.view >= view[n]
@@ -128,12 +131,12 @@ Spec == Init /\ [][Next]_vars
 
 (* ------------------------------------------------------------- invariants *)
 
-(* One batch is decided per op, for ever: each later view begins with it.    *)
+(* A committed batch never changes: every later view starts with it.         *)
 J1 == \A l \in told : Decided(l) => \A t \in told :
     t.epoch > l.epoch \/ (t.epoch = l.epoch /\ t.view > l.view) => IsPrefix(l.batches, t.batches)
 
-(* One quorum rule per op: an epoch orders nothing behind its end, and the   *)
-(* next one nothing before it.                                               *)
+(* Each op belongs to one epoch: the old epoch proposes nothing after its    *)
+(* last batch, and the new one nothing before it.                            *)
 OneRule == \A t \in told : \A op \in 1..Len(t.batches) : t.batches[op] = End =>
     /\ \A before \in 1..(op - 1) : t.batches[before][1] = 1
     /\ \A behind \in (op + 1)..Len(t.batches) : t.batches[behind][1] = 2

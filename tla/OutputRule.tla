@@ -1,21 +1,22 @@
 ----------------------------- MODULE OutputRule -----------------------------
-(* Nothing is told to the outside before it can never be taken back.        *)
-(*                                                                          *)
-(* One node: a log in memory of which the disk holds a prefix, outputs that *)
-(* wait for what they rest on, and a world that forgets nothing. An output  *)
-(* is an acknowledgement, a result, a step that starts, or a refusal: each  *)
-(* rests on all that was appended when it was made.                         *)
+(* An output leaves the process only after the log that it depends on is     *)
+(* durable.                                                                  *)
+(*                                                                           *)
+(* The model has one node: a log in memory with a prefix on disk, outputs    *)
+(* that wait at the gate, and an outside world that remembers every output.  *)
+(* An output is an acknowledgement, a result, the start of a step, or a      *)
+(* refusal. It depends on every batch that was appended before it was made.  *)
 EXTENDS Naturals, Sequences
 
-CONSTANTS LogMax,   \* the longest log
-          LivesMax, \* processes that follow each other
-          Bug       \* the guard that is taken away, "none" for none
+CONSTANTS LogMax,   \* the maximum length of the log
+          LivesMax, \* the maximum number of successive processes
+          Bug       \* the rule to remove, or "none"
 
-VARIABLES log,      \* what the process believes: the life that appended each batch
-          disk,     \* so many batches are durable
-          durable,  \* so many batches the process believes to be durable
-          waiting,  \* outputs at the gate: kind, and how much they rest on
-          world,    \* what was told: the logs that outputs rested on
+VARIABLES log,      \* the log in memory: for each batch, the process that appended it
+          disk,     \* the number of durable batches
+          durable,  \* the number of batches that the process considers durable
+          waiting,  \* outputs at the gate: their kind, and the log length they need
+          world,    \* the log prefixes that released outputs depended on
           life,
           stopped
 
@@ -43,7 +44,8 @@ WriteDone ==
     /\ \E n \in (durable + 1)..Len(log) : disk' = n /\ durable' = n
     /\ UNCHANGED <<log, waiting, world, life, stopped>>
 
-(* Nobody knows what a failed write left, so there is no second one (S-8).  *)
+(* A failed write leaves the disk in an unknown state, so the node stops     *)
+(* instead of retrying (S-8).                                                *)
 WriteFails ==
     /\ ~stopped /\ durable < Len(log)
     /\ IF Bug = "write_retried"
@@ -65,7 +67,7 @@ Release ==
         /\ world' = world \cup {Prefix(output[2])}
     /\ UNCHANGED <<log, disk, durable, life, stopped>>
 
-(* What was not durable may have landed all the same.                       *)
+(* A batch that was not reported as durable may still have reached the disk. *)
 Crash ==
     /\ life < LivesMax
     /\ \E n \in disk..Len(log) : log' = Prefix(n) /\ disk' = n /\ durable' = n
@@ -75,6 +77,7 @@ Crash ==
 Next == AppendBatch \/ MakeOutput \/ WriteDone \/ WriteFails \/ Release \/ Crash
 Spec == Init /\ [][Next]_vars
 
-(* J2: what the world was told still holds.                                 *)
+(* The log still contains everything that a released output depended on      *)
+(* (J2).                                                                     *)
 Told == \A known \in world : Len(known) <= Len(log) /\ Prefix(Len(known)) = known
 =============================================================================

@@ -1,16 +1,16 @@
 ------------------------------ MODULE ReadLease ------------------------------
-(* Reads that a primary answers alone, as long as its lease lasts.           *)
+(* A primary answers reads without a quorum while it holds a lease. Leases   *)
+(* are not implemented; this model states what they would need.              *)
 (*                                                                           *)
-(* Not in the code: the model comes first. A primary A of view 1 sends       *)
-(* heartbeats; a backup that hears one promises, for a while on its own      *)
-(* clock, to help no other primary. A's lease counts from when it sent the   *)
-(* newest heartbeat that a quorum has answered. Clocks stand still now and   *)
-(* then, together at most Skew ticks. Once the backups lead view 2 they      *)
-(* commit something that A does not know.                                    *)
+(* A, the primary of view 1, sends heartbeats. A backup that receives one    *)
+(* promises not to support another primary for a period on its own clock.    *)
+(* A's lease starts when it sent the newest heartbeat that a quorum has      *)
+(* answered. Each clock may stall for at most Skew ticks in total. Once the  *)
+(* backups have entered view 2, they commit a batch that A does not have.    *)
 EXTENDS Naturals, FiniteSets
 
-CONSTANTS Lease, Promise, \* in ticks of the clock of whoever counts them
-          Skew,           \* a clock may be so much behind another
+CONSTANTS Lease, Promise, \* durations, in ticks of the holder's own clock
+          Skew,           \* how far one clock may lag behind another
           TimeMax, BeatsMax,
           Bug
 
@@ -19,14 +19,14 @@ Nodes == {"a"} \cup Backups
 
 VARIABLES now,        \* true time
           clock,      \* what each node's clock shows
-          sent,       \* heartbeats on their way, by A's clock when they were sent
-          answers,    \* heartbeats that a backup has answered, and A has not heard
-          lease,      \* A answers reads before that, by its own clock
-          promised,   \* each backup helps nobody before that, by its own clock
+          sent,       \* heartbeats in flight, as their send times on A's clock
+          answers,    \* replies to heartbeats that A has not received yet
+          lease,      \* the end of A's lease, on A's clock
+          promised,   \* the end of each backup's promise, on its own clock
           moved,      \* backups that have entered view 2
-          committed,  \* view 2 has committed, and told it
+          committed,  \* whether view 2 has committed and acknowledged a batch
           asked,      \* a read waits at A: "no", "before" or "after" that commit
-          stale       \* a read that was asked after it was answered without it
+          stale       \* whether A has answered a read that began after that commit
 
 vars == <<now, clock, sent, answers, lease, promised, moved, committed, asked, stale>>
 
@@ -52,7 +52,8 @@ Beat ==
     /\ sent' = sent \cup {clock["a"]}
     /\ UNCHANGED <<now, clock, answers, lease, promised, moved, committed, asked, stale>>
 
-(* A backup promises at receipt, for all that it may have promised before.   *)
+(* A backup's promise starts when it receives the heartbeat, and never       *)
+(* shortens an earlier promise.                                              *)
 Hear ==
     \E b \in Backups, beat \in sent :
         /\ b \notin moved
@@ -60,7 +61,8 @@ Hear ==
         /\ answers' = answers \cup {beat}
         /\ UNCHANGED <<now, clock, sent, lease, moved, committed, asked, stale>>
 
-(* Q-8: who has restarted does not know what it promised, and waits.         *)
+(* A restarted backup has forgotten its promise, so it waits for a full      *)
+(* period.                                                                   *)
 Restart ==
     \E b \in Backups :
         /\ b \notin moved
@@ -80,7 +82,7 @@ Commit2 ==
     /\ committed' = TRUE
     /\ UNCHANGED <<now, clock, sent, answers, lease, promised, moved, asked, stale>>
 
-(* Two of three: A itself, and one backup that answered a heartbeat.          *)
+(* A quorum is A itself and one backup that answered a heartbeat.            *)
 HearAnswer ==
     \E beat \in answers :
         /\ answers' = answers \ {beat}
@@ -93,7 +95,7 @@ Ask ==
     /\ asked' = IF committed THEN "after" ELSE "before"
     /\ UNCHANGED <<now, clock, sent, answers, lease, promised, moved, committed, stale>>
 
-(* Q-5: the lease is looked at once the answer is there.                     *)
+(* A checks its lease after it has computed the answer.                      *)
 Answer ==
     /\ asked # "no"
     /\ clock["a"] < lease
@@ -104,6 +106,7 @@ Answer ==
 Next == Tick \/ Beat \/ Hear \/ HearAnswer \/ Restart \/ Move \/ Commit2 \/ Ask \/ Answer
 Spec == Init /\ [][Next]_vars
 
-(* J11: an answer knows of everything that was acknowledged before its question. *)
+(* An answer reflects everything that was acknowledged before the read began *)
+(* (J11).                                                                    *)
 Fresh == ~stale
 ==============================================================================

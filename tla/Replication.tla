@@ -1,19 +1,20 @@
 ---------------------------- MODULE Replication ----------------------------
-(* Three members, one log: what a quorum holds is never lost or replaced.    *)
+(* Three members replicate one log. A batch that a quorum holds is never     *)
+(* lost or replaced.                                                         *)
 (*                                                                           *)
-(* Left out: time, and votes to leave a view, for any member may leave at    *)
-(* any time. Commit positions: what a quorum has acknowledged is decided,    *)
-(* whether the primary hears of it or not. A crash and the restart are one   *)
-(* step, for a member that is down only says nothing; so are a promise and   *)
-(* what waits for it, and a write and its ack. Messages are never lost, and  *)
-(* read as often and as late as one likes. Crashes are not counted: there    *)
-(* may be any number.                                                        *)
+(* The model omits time and the votes to leave a view: any member may leave  *)
+(* at any time. It omits commit positions: a batch is committed once a       *)
+(* quorum has acknowledged it, whether or not the primary knows. A crash and *)
+(* its restart are one step, because a member that is down is merely silent. *)
+(* A superblock write and the actions that wait for it are also one step, as *)
+(* are a log write and its ack. Messages are never lost, and may be received *)
+(* repeatedly and arbitrarily late. The number of crashes is unbounded.      *)
 EXTENDS Naturals, Sequences, FiniteSets
 
-CONSTANTS ViewMax, OpMax, \* views, and the length of logs
-          DamagedMax,     \* members at a time with a batch that they cannot read
-          Run,            \* so many batches in a row are damaged at once
-          Bug             \* the rule that is taken away, "none" for none
+CONSTANTS ViewMax, OpMax, \* the maximum view and the maximum log length
+          DamagedMax,     \* how many members may have damaged batches at once
+          Run,            \* how many consecutive batches one fault damages
+          Bug             \* the rule to remove, or "none"
 
 Members == 0..2
 Quorum == 2
@@ -21,13 +22,13 @@ Views == 1..ViewMax
 Primary(v) == v % 3
 
 VARIABLES
-    view,     \* of each member
-    log,      \* of each member, see NewLog
+    view,     \* each member's view
+    log,      \* each member's log; see NewLog
     bracket,  \* the log that a member is writing, to replace its own
     saved,    \* view and log view in each member's superblock
-    told,     \* StartView and Prepare: the logs of a view, as its primary told them
-    left,     \* DoViewChange of members that have left the view since
-    acks      \* PrepareOk: the longest log of each view and member
+    told,     \* StartView and Prepare: the logs that each view's primary has sent
+    left,     \* DoViewChange: reports of members that have since left that view
+    acks      \* PrepareOk: the longest log that each member acknowledged in each view
 
 vars == <<view, log, bracket, saved, told, left, acks>>
 
@@ -36,14 +37,15 @@ IsPrefix(a, b) == Len(a) <= Len(b) /\ Prefix(b, Len(a)) = a
 Max(set) == CHOOSE x \in set : \A y \in set : y <= x
 Min(set) == CHOOSE x \in set : \A y \in set : y >= x
 
-(* A batch is <<view, which>>. With all before it, it is what its hash says. *)
+(* A batch is <<view, variant>>. The sequence of batches up to it stands for *)
+(* its hash.                                                                 *)
 NewLog(v, start, batches) == [
     view |-> v,                 \* the log view
-    start |-> start,            \* vouch: the log that this view began with
+    start |-> start,            \* the log that this view began with
     batches |-> batches,
-    written |-> Len(batches),   \* so many are on the disk
-    damaged |-> {},             \* these cannot be read there
-    doubt |-> {}]               \* nobody can say whether these were there (S-11)
+    written |-> Len(batches),   \* the number of batches on disk
+    damaged |-> {},             \* the ops that are unreadable on disk
+    doubt |-> {}]               \* uncertain ops, which the log may have held (S-11)
 None == NewLog(0, <<>>, <<>>)
 
 StartIn(v) ==
@@ -86,7 +88,7 @@ Take(m) ==
     /\ acks' = Acknowledge(m, log'[m])
     /\ UNCHANGED <<view, bracket, saved, told, left>>
 
-(* Whoever orders a batch may have it on its disk last of all (N-1).         *)
+(* The primary may be the last member to write its own batch (N-1).          *)
 Write(m) ==
     /\ IsNormal(m) \/ Bug = "ack_after_report"
     /\ log[m].written < Len(log[m].batches)
@@ -95,11 +97,11 @@ Write(m) ==
     /\ acks' = Acknowledge(m, log'[m])
     /\ UNCHANGED <<view, bracket, saved, told, left>>
 
-(* Somebody can give the body.                                               *)
+(* Some member has an intact copy of the batch.                              *)
 IsReadable(batches, op) ==
     {m \in Members : IsPrefix(Prefix(batches, op), log[m].batches) /\ op \notin log[m].damaged} # {}
 
-(* Only the batch after a damaged one tells which it was: a gap closes from  *)
+(* Only the next batch identifies a damaged batch, so a gap is repaired from *)
 (* its end (H-9).                                                            *)
 Unnamed(l) == {op \in l.damaged : op + 1 \in l.damaged}
 
@@ -110,7 +112,8 @@ Repair(m) ==
     /\ acks' = IF IsNormal(m) THEN Acknowledge(m, log'[m]) ELSE acks
     /\ UNCHANGED <<view, bracket, saved, told, left>>
 
-(* H-12: nobody has acknowledged more than the primary has ordered by now.   *)
+(* No member can have acknowledged an op above the primary's current head    *)
+(* (H-12).                                                                   *)
 LimitDoubt(m) ==
     LET v == log[m].view
         heads == IF Bug = "doubt_ended_by_old_head"
@@ -121,7 +124,8 @@ LimitDoubt(m) ==
 
 (* ------------------------------------------------------------ view change *)
 
-(* H-10: a log is reported up to its first gap, and the rest is in doubt.    *)
+(* A member reports its log up to the first gap, and the rest as uncertain   *)
+(* (H-10).                                                                   *)
 Reported(l) ==
     IF Unnamed(l) = {} THEN l
     ELSE LET op == Min(Unnamed(l))
@@ -129,11 +133,11 @@ Reported(l) ==
                       !.damaged = {d \in @ : d < op},
                       !.doubt = IF Bug = "gap_is_nack" THEN @ ELSE @ \cup op..Len(l.batches)]
 
-(* While it is in a view that has not begun for it, a member reports its log. *)
+(* A member reports its log while it is changing to a view.                  *)
 Reports(v, m) ==
     IF view[m] = v /\ ~IsNormal(m) /\ bracket[m] = None THEN Reported(log[m]) ELSE left[v][m]
 
-(* The next value of `left`. What nobody will read any more is forgotten.    *)
+(* The next value of `left`. Reports that no primary will read are dropped.  *)
 Leave(m) == [v \in Views |-> [n \in Members |->
     IF m = Primary(v) /\ v <= view[m] THEN None
     ELSE IF n = m /\ v = view[m] /\ view[Primary(v)] <= v /\ log[Primary(v)].view < v
@@ -148,8 +152,9 @@ Enter(m) ==
               THEN [log EXCEPT ![m] = NewLog(@.view, @.start, <<>>)] ELSE log
     /\ UNCHANGED <<bracket, told, acks>>
 
-(* Which log a view begins with, from what the members in `from` say: a set  *)
-(* of one log, or of none if more members must speak.                        *)
+(* The log that a view starts with, given the reports of the members in      *)
+(* `from`. The result is a set with one log, or empty if more reports are    *)
+(* needed.                                                                   *)
 Choice(said, from) ==
     LET newest == Max({said[m].view : m \in from})
         inside == {m \in from : said[m].view = newest \/ Bug = "longest_log_wins"}
@@ -184,7 +189,7 @@ Choice(said, from) ==
     IN IF last < top /\ Verdict(last + 1) = "wait" THEN {}
        ELSE IF last = 0 THEN {<<>>} ELSE {CHOOSE b \in Known(last) : TRUE}
 
-(* A log is replaced by a bracket that holds everything new (I-1, I-2).      *)
+(* A log is replaced by one bracket that holds all new batches (I-1, I-2).   *)
 Begin(m, new) ==
     /\ bracket[m] = None
     /\ bracket' = [bracket EXCEPT ![m] = new]
@@ -208,7 +213,8 @@ Follow(m) ==
     /\ \E t \in told : t.view = view[m] /\ Begin(m, t)
     /\ UNCHANGED <<view, told, left, acks>>
 
-(* I-3: log and log view change together, whatever view the member is in.    *)
+(* The log and the log view change together, whatever view the member is in  *)
+(* (I-3).                                                                    *)
 Install(m) ==
     /\ bracket[m] # None
     /\ bracket' = [bracket EXCEPT ![m] = None]
@@ -225,14 +231,15 @@ Install(m) ==
 
 (* ----------------------------------------------------------------- faults *)
 
-(* What was being written has landed or not.                                 *)
+(* A write in flight may or may not have reached the disk.                   *)
 Landed(l) == {[l EXCEPT !.batches = Prefix(@, n), !.written = n] :
               n \in {n \in l.written..(l.written + 1) : n <= Len(l.batches)}}
 
 IsHurt(l) == l.damaged \cup l.doubt # {}
 
-(* A run of batches is damaged, and what follows names the last of them. Or  *)
-(* the run is the end of the log, and is in doubt (S-20, S-22).              *)
+(* Consecutive batches are damaged. Either the next batch identifies the     *)
+(* last of them, or they are at the end of the log and become uncertain      *)
+(* (S-20, S-22).                                                             *)
 Damaged(l) ==
     IF l.batches = <<>> \/ IsHurt(l)
         \/ (Run > 1 /\ l.view = ViewMax)  \* No view change would read it: this saves states.
@@ -243,7 +250,8 @@ Damaged(l) ==
             {[l EXCEPT !.batches = Prefix(@, Min(r) - 1), !.written = Min(r) - 1, !.doubt = Doubt(r)] :
              r \in {r \in runs : Max(r) = l.written}}
 
-(* R-1: a primary does not lead its view again. R-3: a backup goes on.       *)
+(* A restarted primary never leads its view again (R-1). A restarted backup  *)
+(* resumes its view (R-3).                                                   *)
 Crash(m) ==
     \E landed \in Landed(log[m]) : \E l \in {landed} \cup Damaged(landed) :
         LET before == saved[m][1]
@@ -271,20 +279,21 @@ Agree(a, b) == IsPrefix(a, b) \/ IsPrefix(b, a)
 Decided(v) == {batches \in {acks[v][m] : m \in Members} :
     Cardinality({m \in Members : IsPrefix(batches, acks[v][m])}) >= Quorum}
 
-(* One batch is decided per op, for ever: each later view begins with it.    *)
+(* A committed batch never changes: every later view starts with it.         *)
 J1 == \A v \in Views : \A batches \in Decided(v) :
     \A t \in told : t.view > v => IsPrefix(batches, t.batches)
 
-(* Promises never go back.                                                   *)
+(* A member's view and log view never decrease.                              *)
 J3 == [][\A m \in Members : view'[m] >= view[m] /\ log'[m].view >= log[m].view]_vars
 
-(* One batch per view and op.                                                *)
+(* A view has at most one batch for each op.                                 *)
 J4 == \A a, b \in told : a.view = b.view => Agree(a.batches, b.batches)
 
-(* Logs of one log view agree.                                               *)
+(* Of two logs with the same log view, one is a prefix of the other.         *)
 J6 == \A a, b \in Members : log[a].view = log[b].view => Agree(log[a].batches, log[b].batches)
 
-(* An ack is true, and stays so until the log of a later view replaces that log. *)
+(* An acknowledged batch is durable, and stays so until the log of a later   *)
+(* view replaces the member's log.                                           *)
 J7 == \A v \in Views, m \in Members : acks[v][m] # <<>> =>
     /\ saved[m][1] >= v /\ saved[m][2] >= v
     /\ log[m].view = v => \A op \in 1..Len(acks[v][m]) :

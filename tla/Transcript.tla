@@ -1,16 +1,16 @@
 ---------------------------- MODULE Transcript ----------------------------
-(* Whether what real replicas did are steps of `Replication`.              *)
-(*                                                                         *)
-(* `Seen` is written by `tla/traces.py`: what a member held after each of  *)
-(* its inputs, one member after the other. Between two of these the member *)
-(* has made as many steps of the model as it takes.                        *)
+(* Checks that `Replication` allows a trace of real replicas.                *)
+(*                                                                           *)
+(* `tla/traces.py` generates `Seen`, the sequence of the replicas' states    *)
+(* after each of their inputs. Between two entries, a replica may take any   *)
+(* number of model steps.                                                    *)
 EXTENDS Replication, Seen, TLC
 
-VARIABLE at \* so much of `Seen` is explained
+VARIABLE at \* the number of entries of `Seen` that are matched so far
 
 Batches(views) == [op \in 1..Len(views) |-> <<views[op], 0>>]
 
-(* A step that leads past what was seen next explains nothing.             *)
+(* Prune the steps that go past the next recorded state.                     *)
 IsOnTheWay(m, seen) ==
     /\ view'[m] <= seen.view /\ log'[m].view <= seen.logView
     /\ ~IsHurt(log'[m])

@@ -1,10 +1,10 @@
 """Run TLC on every model, and on every model with one rule removed.
 
     python -m tla.check [MODEL...]              what `make tla` runs
-    python -m tla.check --nightly [MODEL...]    larger bounds, for hours
+    python -m tla.check --nightly [MODEL...]    larger bounds; takes hours
 
-A model must hold; each of its bugs must have a counterexample, or the model proves nothing.
-Exit codes: 0 all as it should be; 1 not; 2 no Java, or no TLC.
+Each model must satisfy its properties, and TLC must find a counterexample for each of its bugs.
+The exit code is 0 if all results are as expected, 1 if not, and 2 if Java or TLC is missing.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class Search:
 
 
 def searches(names: list[str], *, is_nightly: bool) -> Iterator[Search]:
-    """Yield what is to be run, of the models named or of all."""
+    """Yield the searches for the named models, or for all models if `names` is empty."""
     for model in MODELS:
         if names and model.name not in names:
             continue
@@ -64,17 +64,17 @@ def searches(names: list[str], *, is_nightly: bool) -> Iterator[Search]:
 
 
 def check(tlc: Tlc, search: Search) -> bool:
-    """Search, say what was found, and return whether it is what should be found."""
+    """Run a search and print its result. Return whether the result is the expected one."""
     started_s = time.monotonic()
     tlc = replace(tlc, is_short=search.bug != "none")
     code, output = tlc.search([search.model.name], search.config)
     states = re.findall(r"(\d+) distinct states found", output.replace(",", ""))
     expected = HOLDS if search.bug == "none" else VIOLATED
-    told = {HOLDS: "holds", VIOLATED: "counterexample"}.get(code, f"TLC ended with {code}")
+    told = {HOLDS: "holds", VIOLATED: "counterexample"}.get(code, f"TLC exit code {code}")
     print(
         f"{search.model.name:<13} {search.bug:<23} {told:<14}"
         f" {int(states[-1]) if states else 0:>10,} states, {time.monotonic() - started_s:.0f} s"
-        f"{'' if code == expected else f'   WRONG {search.bounds}'}",
+        f"{'' if code == expected else f'   UNEXPECTED {search.bounds}'}",
         flush=True,
     )
     if code != expected:
@@ -85,9 +85,11 @@ def check(tlc: Tlc, search: Search) -> bool:
 def main(arguments: list[str]) -> int:
     """Check the models named, or all."""
     parser = argparse.ArgumentParser(prog="python -m tla.check")
-    parser.add_argument("models", nargs="*", metavar="MODEL")
-    parser.add_argument("--nightly", action="store_true", help="larger bounds, for hours")
-    parser.add_argument("--cores", type=int, default=os.cpu_count() or 1)
+    parser.add_argument(
+        "models", nargs="*", metavar="MODEL", help="the models to check (default: all)"
+    )
+    parser.add_argument("--nightly", action="store_true", help="use larger bounds; takes hours")
+    parser.add_argument("--cores", type=int, default=os.cpu_count() or 1, help="cores to use")
     options = parser.parse_args(arguments)
     tlc = find_tlc()
     if tlc is None:
@@ -95,11 +97,11 @@ def main(arguments: list[str]) -> int:
         return 2
     known = {model.name for model in MODELS}
     if unknown := set(options.models) - known:
-        print(f"no model {', '.join(sorted(unknown))}; there are: {', '.join(sorted(known))}")
+        print(f"unknown model {', '.join(sorted(unknown))}; use: {', '.join(sorted(known))}")
         return 1
     at_once = options.cores
     if options.nightly:
-        # A short search is over before a second thread is any help; a long one is not.
+        # Only a long search gains from several threads, so run these one at a time.
         at_once = 1
         tlc = replace(tlc, workers=options.cores, heap_mib=8_192, limit_s=12 * 3_600)
     with ThreadPoolExecutor(at_once) as pool:

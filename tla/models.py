@@ -18,10 +18,11 @@ class Bug:
 
 @dataclass(frozen=True)
 class Model:
-    """A module, what must hold, and within which bounds.
+    """A TLA+ module, with the properties to check and the bounds to check them in.
 
-    `invariants` are of states, `steps` of steps. Each of `bounds` is searched to the end; the
-    bugs are looked for within the first. `nightly` are bounds that take hours.
+    `invariants` are properties of states, and `steps` are properties of transitions. Each of
+    `bounds` is searched exhaustively, and the bugs use the first one. `nightly` holds larger bounds
+    that take hours.
     """
 
     name: str

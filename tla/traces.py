@@ -2,11 +2,13 @@
 
     python -m tla.traces --seeds 0:20
 
-A seed of the protocol level is run; after each input the member's state is projected onto the
-variables of `Replication.tla`, and TLC looks for steps of the model that lead from one to the
-next (`Transcript.tla`). Exit codes: 0 all explained; 1 not; 2 no Java, or no TLC.
+The program runs seeds of the simulator's protocol level. After each input, it projects the
+replica's state onto the variables of `Replication.tla`. TLC then searches for model steps that lead
+from each state to the next (`Transcript.tla`). The exit code is 0 if the model allows every trace,
+1 if not, and 2 if Java or TLC is missing.
 
-Groups are of three, and no batch is damaged: the model has one damage at a time, a seed many.
+The traces use three replicas and no damaged batches, because the model allows only one damaged
+range at a time and a seed may cause many.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
 
 MEMBERS: Final = 3
 FIRST_VIEW: Final = 3
-"""View 0 of a new group: the model begins with view 1 or later, led by the same member."""
+"""The model's number for view 0. Its views start at 1, and view 3 has the same primary as 0."""
 WITHOUT: Final = frozenset({"rot", "garbage"})
 BATCHES: Final = 24
 
@@ -46,10 +48,10 @@ class Seen:
     written: int
     has_crashed: bool
     has_begun: bool = False
-    """It has begun to write a log that it has installed later."""
+    """Whether the replica started here to write a log that it later installed."""
 
     def is_as(self, other: Seen) -> bool:
-        """Whether nothing has happened since, as far as the model can see."""
+        """Return whether the two states are the same in the model."""
         return not self.has_crashed and self._what() == other._what()
 
     def _what(self) -> tuple[object, ...]:
@@ -77,12 +79,12 @@ class Transcript(Checkers):
         self._begun: dict[int, tuple[InstallJob, Seen]] = {}
 
     def proposed(self, member: Member, batch: Batch) -> None:
-        """Note in which view a batch was ordered."""
+        """Record the view in which a batch was proposed."""
         super().proposed(member, batch)
         self._ordered_in[batch.hash] = batch.view
 
     def looked_at(self, member: Member) -> None:
-        """Note a member that has handled an input."""
+        """Record a replica's state after it has handled an input."""
         if member.is_up:
             self._look(member)
         super().looked_at(member)
@@ -100,9 +102,9 @@ class Transcript(Checkers):
         state, disk = member.state, member.disk
         view, log_view = disk.view, disk.log_view_in_force
         if log_view == view < state.view and member.slot == view % MEMBERS:
-            view += 1  # R-1: it will not lead that view again, whether this is on disk or not.
+            view += 1  # It never leads that view again, even if that is not yet on disk (R-1).
         if state.writing is not None and not state.is_normal:
-            view = last.view  # V-3: until the write has ended nobody hears that it has left.
+            view = last.view  # It reports the new view only after the write ends (V-3).
         old = [frame.batch.hash for frame in disk.frames[: state.tail.base.op]]
         hashes = [*old, *(entry.hash for entry in state.tail.after(state.tail.base.op))]
         return Seen(
@@ -115,7 +117,7 @@ class Transcript(Checkers):
         )
 
     def _note_job(self, member: Member, last: Seen, now: Seen) -> bool:
-        """Find out when the log was taken up that a member has installed; say if it is now."""
+        """Mark the state in which an installed log was begun. Return whether one begins now."""
         slot, job = member.slot, member.state.job
         known = self._begun.get(slot)
         is_new = job is not None and job.view == now.view and (not known or known[0] is not job)
@@ -129,9 +131,9 @@ class Transcript(Checkers):
 
 
 def transcript(seed: int) -> list[Seen]:
-    """Run a seed of the protocol level and return what was seen."""
+    """Run a seed of the protocol level and return the recorded states."""
     plan = replace(draw_plan(seed, WITHOUT), members=MEMBERS, batches=BATCHES, away=0, kept=10_000)
-    plan = replace(plan, mark=0.0)  # The model keeps logs whole.
+    plan = replace(plan, mark=0.0)  # The model never trims a log.
     world = World(seed, plan)
     seen = world.checkers = Transcript()
     world.run()
@@ -139,7 +141,7 @@ def transcript(seed: int) -> list[Seen]:
 
 
 def explained(tlc: Tlc, seen: list[Seen]) -> tuple[int, str]:
-    """Return how much of a transcript is made of steps of the model, and what TLC said."""
+    """Return how many states of a trace the model allows (-1 if TLC failed), and TLC's output."""
     view_max = FIRST_VIEW + 1 + max(one.view for one in seen)
     lines = ",\n  ".join(str(one) for one in seen)
     module = f"---- MODULE Seen ----\nSeen == <<\n  {lines}>>\n====\n"
@@ -160,7 +162,9 @@ def explained(tlc: Tlc, seen: list[Seen]) -> tuple[int, str]:
 def main(arguments: list[str]) -> int:
     """Check the transcripts of a range of seeds."""
     parser = argparse.ArgumentParser(prog="python -m tla.traces")
-    parser.add_argument("--seeds", default="0:20", metavar="FROM:TO")
+    parser.add_argument(
+        "--seeds", default="0:20", metavar="FROM:TO", help="the seeds, excluding TO"
+    )
     first, end = (int(part) for part in parser.parse_args(arguments).seeds.split(":"))
     tlc = find_tlc()
     if tlc is None:
@@ -170,7 +174,7 @@ def main(arguments: list[str]) -> int:
     for seed in range(first, end):
         seen = transcript(seed)
         count, output = explained(tlc, seen)
-        print(f"seed {seed}: {count} of {len(seen)} steps are steps of the model", flush=True)
+        print(f"seed {seed}: {count} of {len(seen)} steps are allowed by the model", flush=True)
         if count != len(seen):
             wrong += 1
             print(
