@@ -38,12 +38,13 @@ TOLD_EVERY = 50
 OWN_PLACE = Path(__file__).with_name("run")
 
 
-async def hurt(
+async def inject_faults(
     trouble: Trouble, names: list[str], until_s: float, story: Story, ack_ms: list[float]
 ) -> Counter[str]:
-    """Let one fault follow the other; return how often each came.
+    """Inject one fault after another, and return how often each was injected.
 
-    `ack_ms` grows by how long each order has waited for its acknowledgement: the dip of a fault.
+    The customers append each order's acknowledgement latency to `ack_ms`. The slowest order during
+    a fault shows its impact.
     """
     done: Counter[str] = Counter()
     while time.monotonic() < until_s:
@@ -51,12 +52,12 @@ async def hurt(
         try:
             text = await FAULTS[name](trouble)
         except NoFault as error:
-            story.tell(f"{name.replace('_', ' ')}: not here, {error}")
+            story.tell(f"{name.replace('_', ' ')}: skipped: {error}")
             names.remove(name)
             continue
         begun = time.monotonic()
         await trouble.peace()
-        text += f"; whole again after {time.monotonic() - begun:.1f} s"
+        text += f"; healthy again after {time.monotonic() - begun:.1f} s"
         if waits_ms := ack_ms[before:]:
             text += f"; the slowest of {len(waits_ms)} orders took {max(waits_ms):.0f} ms"
         story.tell(f"{name.replace('_', ' ')}: {text}")
@@ -65,7 +66,7 @@ async def hurt(
 
 
 async def kill_primaries(group: Group, kills: int) -> list[float]:
-    """Kill one primary after the other; return the milliseconds to each next commit."""
+    """Kill each new primary in turn. Return the milliseconds from each kill to the next commit."""
     took_ms: list[float] = []
     while len(took_ms) < kills:
         failover = await fail_over(group, kill)
@@ -79,7 +80,7 @@ async def kill_primaries(group: Group, kills: int) -> list[float]:
 
 
 async def run(directory: Path, given: argparse.Namespace) -> int:
-    """Run one campaign; return the exit code."""
+    """Run the crash test and return the exit code."""
     story = Story()
     names = [name for name in FAULTS if any(word in name for word in given.only.split(","))]
     until = f"{given.kills} kills" if given.kills else f"{given.minutes:g} minutes"
@@ -96,7 +97,7 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
                 took_ms = await kill_primaries(group, given.kills)
             else:
                 trouble = Trouble(group, Random(given.seed))
-                done = await hurt(trouble, names, until_s, story, customers.ledger.ack_ms)
+                done = await inject_faults(trouble, names, until_s, story, customers.ledger.ack_ms)
         await group.level()
         await asyncio.gather(*(one.process.kill() for one in group.replicas.values()))
         logs = {name: read_log(replica.directory) for name, replica in group.replicas.items()}
@@ -108,18 +109,32 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
 
 
 def main() -> int:
-    """Run a campaign; return the exit code."""
+    """Parse the command line, run the crash test, and return the exit code."""
     parser = argparse.ArgumentParser(
-        prog="python -m cluster.crashtest", description="Hurt a group, and prove what it promised."
+        prog="python -m cluster.crashtest",
+        description="Inject faults into a local group, and check that it kept its guarantees.",
     )
     parser.add_argument("--dir", type=Path, help="an empty directory to work in")
-    parser.add_argument("--minutes", type=float, default=5)
-    parser.add_argument("--kills", type=int, default=0, help="kill so many primaries instead")
-    parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))
-    parser.add_argument("--size", type=int, choices=(3, 5), default=3)
-    parser.add_argument("--rate", type=float, default=15, help="orders a second")
-    parser.add_argument("--only", default="", help="parts of names of faults, with commas")
-    parser.add_argument("--disks", action="store_true", help="small disks of their own, to fill")
+    parser.add_argument("--minutes", type=float, default=5, help="how long to inject faults")
+    parser.add_argument(
+        "--kills", type=int, default=0, help="only kill the primary, this many times"
+    )
+    parser.add_argument(
+        "--seed",
+        type=int,
+        default=secrets.randbelow(10**6),
+        help="the seed that chooses the faults",
+    )
+    parser.add_argument("--size", type=int, choices=(3, 5), default=3, help="number of replicas")
+    parser.add_argument("--rate", type=float, default=15, help="orders per second")
+    parser.add_argument(
+        "--only",
+        default="",
+        help="use only faults whose names contain one of these comma-separated words",
+    )
+    parser.add_argument(
+        "--disks", action="store_true", help="give each replica a small disk to fill"
+    )
     given = parser.parse_args()
     try:
         directory = fresh_directory(given.dir or OWN_PLACE, ours=given.dir is None)

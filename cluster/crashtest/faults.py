@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from cluster.local.group import Group, Replica
 
 REMOVED_S = 60.0
-"""A replica whose write has failed is gone, or has another run store, within this time."""
+"""After a failed write, a replica must exit or replace its run store within this time."""
 TAKEN_STORES = "runs-*.db"
 
 
@@ -35,26 +35,26 @@ class Trouble:
         self.random = random
 
     async def lasts(self, seconds_max: float) -> str:
-        """Wait for a drawn time, often a short one; return it as text."""
+        """Sleep for a random, usually short time, and return that time as text."""
         seconds = seconds_max * self.random.random() ** 2
         await asyncio.sleep(seconds)
         return f"{seconds * 1e3:.0f} ms"
 
     async def primary(self) -> Replica:
-        """Return who leads."""
+        """Return the primary."""
         return self.group[await self.group.primary()]
 
     async def backup(self) -> Replica:
-        """Return somebody who does not lead."""
+        """Return a random backup."""
         primary = await self.group.primary()
         return self.random.choice([r for r in self.group.alive if r.place.name != primary])
 
     async def anybody(self) -> Replica:
-        """Return the primary half of the time."""
+        """Return the primary or a backup, with equal probability."""
         return await (self.primary() if self.random.random() < 0.5 else self.backup())
 
     async def peace(self) -> None:
-        """Undo everything. Raises `NotReady` where the group does not recover."""
+        """Undo all faults and wait for the group. Raises `NotReady` if it does not recover."""
         group = self.group
         group.links.heal()
         for replica in group.replicas.values():
@@ -66,21 +66,21 @@ class Trouble:
 
 
 async def kill_the_primary(trouble: Trouble) -> str:
-    """The most common one."""
+    """Kill the primary with SIGKILL."""
     primary = await trouble.primary()
     await primary.process.kill()
-    return f"{primary.place.name} was dead for {await trouble.lasts(2)}"
+    return f"{primary.place.name} was down for {await trouble.lasts(2)}"
 
 
 async def kill_a_backup(trouble: Trouble) -> str:
-    """Commits go on."""
+    """Kill a backup. The group keeps committing."""
     backup = await trouble.backup()
     await backup.process.kill()
-    return f"{backup.place.name} was dead for {await trouble.lasts(2)}"
+    return f"{backup.place.name} was down for {await trouble.lasts(2)}"
 
 
-async def kill_everybody(trouble: Trouble) -> str:
-    """A power cut that spares the page cache."""
+async def kill_all_replicas(trouble: Trouble) -> str:
+    """Kill all replicas at once. Unlike a power loss, this keeps the page cache."""
     for replica in trouble.group.alive:
         replica.process.send(signal.SIGKILL)
     await asyncio.gather(*(r.process.ended() for r in trouble.group.replicas.values()))
@@ -88,7 +88,7 @@ async def kill_everybody(trouble: Trouble) -> str:
 
 
 async def kill_again_at_once(trouble: Trouble) -> str:
-    """A replica dies while it comes back, several times."""
+    """Kill a replica several times while it restarts."""
     replica = await trouble.anybody()
     lived: list[str] = []
     for _ in range(trouble.random.randint(2, 4)):
@@ -96,11 +96,11 @@ async def kill_again_at_once(trouble: Trouble) -> str:
         await replica.process.start()
         lived.append(await trouble.lasts(2))
     await replica.process.kill()
-    return f"{replica.place.name} lived for {', '.join(lived)}"
+    return f"{replica.place.name} ran for {', '.join(lived)}"
 
 
-async def pause_somebody(trouble: Trouble) -> str:
-    """A machine that hangs, and does not know of it afterwards."""
+async def pause_a_replica(trouble: Trouble) -> str:
+    """Pause a replica with SIGSTOP, as if its machine hung."""
     replica = await trouble.anybody()
     replica.process.send(signal.SIGSTOP)
     text = await trouble.lasts(4)
@@ -109,7 +109,7 @@ async def pause_somebody(trouble: Trouble) -> str:
 
 
 async def isolate_the_primary(trouble: Trouble) -> str:
-    """It is alone, and still has clients."""
+    """Cut the primary off from the other replicas. Clients can still reach it."""
     name = (await trouble.primary()).place.name
     for pair in trouble.group.links:
         if name in pair:
@@ -118,22 +118,22 @@ async def isolate_the_primary(trouble: Trouble) -> str:
 
 
 async def cut_one_way(trouble: Trouble) -> str:
-    """One hears the other, who does not hear it."""
+    """Cut one direction of a link."""
     one, other = trouble.random.choice(list(trouble.group.links))
     trouble.group.links[one, other].cut()
-    return f"{other} heard nothing of {one} for {await trouble.lasts(4)}"
+    return f"from {one} to {other} for {await trouble.lasts(4)}"
 
 
-async def build_a_bridge(trouble: Trouble) -> str:
-    """The primary and a backup do not see each other, the others see both."""
+async def partial_partition(trouble: Trouble) -> str:
+    """Cut the link between the primary and one backup. The others still reach both."""
     one, other = (await trouble.primary()).place.name, (await trouble.backup()).place.name
     trouble.group.links[one, other].cut()
     trouble.group.links[other, one].cut()
-    return f"nothing passed between {one} and {other} for {await trouble.lasts(4)}"
+    return f"between {one} and {other} for {await trouble.lasts(4)}"
 
 
 async def swizzle(trouble: Trouble) -> str:
-    """Links are cut one by one, and come back in another order."""
+    """Cut all links one by one, then restore them in a different order."""
     links = list(trouble.group.links)
     for heals in (False, True):
         trouble.random.shuffle(links)
@@ -145,7 +145,7 @@ async def swizzle(trouble: Trouble) -> str:
 
 
 async def slow_links(trouble: Trouble) -> str:
-    """Some take tens of milliseconds."""
+    """Delay two links by 5 to 80 ms."""
     slow = trouble.random.sample(list(trouble.group.links), 2)
     for pair in slow:
         trouble.group.links[pair].delay_s = trouble.random.uniform(0.005, 0.08)
@@ -154,7 +154,7 @@ async def slow_links(trouble: Trouble) -> str:
 
 
 async def restart_in_turn(trouble: Trouble) -> str:
-    """What a deployment does: everybody closes in good order and comes back."""
+    """Restart each replica cleanly, one at a time, as a deployment does."""
     for replica in trouble.group.replicas.values():
         await replica.process.close()
         await replica.process.start()
@@ -163,28 +163,31 @@ async def restart_in_turn(trouble: Trouble) -> str:
 
 
 async def fail_a_disk(trouble: Trouble) -> str:
-    """EIO from a write or a flush of the log ends a replica; its log is as the next process finds
-    it. One of the run store costs that store: the replica takes another one's (C-17)."""
+    """Make one write or flush fail with EIO.
+
+    If it hits the log, the replica exits, and the next process recovers the log. If it hits the run
+    store, the replica fetches a peer's store (C-17).
+    """
     replica = await trouble.anybody()
     stores = set(replica.directory.glob(TAKEN_STORES))
     await disks.fail(replica)
     async with asyncio.timeout(REMOVED_S):
         while replica.process.is_alive:
             if set(replica.directory.glob(TAKEN_STORES)) - stores:
-                return f"{replica.place.name} has taken another run store"
+                return f"{replica.place.name} fetched a peer's run store"
             await asyncio.sleep(LOOK_S)
-    return f"{replica.place.name} has ended"
+    return f"{replica.place.name} exited"
 
 
 async def fill_a_disk(trouble: Trouble) -> str:
-    """No byte is free."""
+    """Fill a replica's disk."""
     replica = await trouble.anybody()
     disks.fill(replica)
     return f"{replica.place.name} for {await trouble.lasts(4)}"
 
 
 async def set_a_clock(trouble: Trouble) -> str:
-    """An hour ahead or behind: no sleep ends early, none lasts for ever."""
+    """Set a replica's clock an hour ahead or behind. No sleep may end early or last forever."""
     replica = await trouble.anybody()
     step = trouble.random.choice((signal.SIGUSR1, signal.SIGUSR2))
     replica.process.send(step)
@@ -194,15 +197,15 @@ async def set_a_clock(trouble: Trouble) -> str:
     return f"{replica.place.name} was an hour {way} for {text}"
 
 
-async def replace_somebody(trouble: Trouble) -> str:
-    """A disk is gone for good, and an empty one comes."""
+async def replace_a_replica(trouble: Trouble) -> str:
+    """Erase a replica's disk, and replace the member with an empty one."""
     replica = await trouble.anybody()
     epoch = await replace(trouble.group, replica)
     return f"{replica.place.name}, in epoch {epoch}"
 
 
-async def let_bits_rot(trouble: Trouble) -> str:
-    """One bit of a dead replica's log is another one when it comes back. The others have it."""
+async def flip_a_bit(trouble: Trouble) -> str:
+    """Kill a replica and flip one bit in its log. Its peers still have the intact batch."""
     replica = await trouble.anybody()
     await replica.process.kill()
     place = trouble.random.choice(places_of_batches(replica.directory))
@@ -222,19 +225,19 @@ FAULTS: dict[str, Fault] = {
     for fault in (
         kill_the_primary,
         kill_a_backup,
-        kill_everybody,
+        kill_all_replicas,
         kill_again_at_once,
-        pause_somebody,
+        pause_a_replica,
         isolate_the_primary,
         cut_one_way,
-        build_a_bridge,
+        partial_partition,
         swizzle,
         slow_links,
         restart_in_turn,
         fail_a_disk,
         fill_a_disk,
         set_a_clock,
-        replace_somebody,
-        let_bits_rot,
+        replace_a_replica,
+        flip_a_bit,
     )
 }

@@ -29,11 +29,11 @@ if TYPE_CHECKING:
     from fusee.log.content import FramePosition
 
 Log = list["Batch | None"]
-"""By op; None where a batch is damaged."""
+"""The batches in op order, with None for a damaged batch."""
 
 
 def read_log(directory: Path) -> Log:
-    """Read the log of a replica that does not run. Changes nothing."""
+    """Read the log of a stopped replica without changing it."""
     with _scanned(directory) as (device, scan):
         log = scan.content.log
         lookup = BatchReader(device.read, {header.number: header for header in scan.headers}, log)
@@ -41,7 +41,7 @@ def read_log(directory: Path) -> Log:
 
 
 def places_of_batches(directory: Path) -> list[FramePosition]:
-    """Return where the sound batches of a replica that does not run lie in its segments."""
+    """Return the positions of the intact batches in a stopped replica's segments."""
     with _scanned(directory) as (_, scan):
         log = scan.content.log
         places = [log.place_of(op) for op in range(1, log.head.op + 1)]
@@ -61,11 +61,11 @@ def _scanned(directory: Path) -> Generator[tuple[FileDevice, ReplicaScan]]:
 
 
 def prove_logs(logs: Mapping[str, Log], ledger: Ledger, calls: Sequence[Call]) -> list[Proof]:
-    """Compare the logs with each other, and what left the group with them."""
+    """Compare the logs with each other, with the ledger and with the payment calls."""
     longest = max(logs.values(), key=len)
     facts = Facts()
     for batch in longest:
-        if batch is not None and batch.kind == DATA:  # Others are tables of members.
+        if batch is not None and batch.kind == DATA:  # The other batches hold member tables.
             facts.add(batch)
     orders = [f"{order}/1" for order in sorted(ledger.acknowledged)]
     keys = sorted({call.key for call in calls})
@@ -73,18 +73,16 @@ def prove_logs(logs: Mapping[str, Log], ledger: Ledger, calls: Sequence[Call]) -
     unknown = [key for key in keys if key not in facts.scheduled]
     open_runs = sorted(facts.started.keys() - facts.closed.keys())
     return [
-        Proof("all disks hold one log", f"{len(longest):,} batches", differences(logs)),
-        Proof("the log knows every promise", f"{len(orders):,} orders", lost),
-        Proof("the log knows every call", f"{len(keys):,} keys", unknown),
-        Proof("the log ends every run", f"{len(facts.started):,} runs", open_runs),
-        Proof(
-            "the log agrees with itself", f"{facts.record_count:,} records", facts.contradictions
-        ),
+        Proof("all replicas have the same log", f"{len(longest):,} batches", differences(logs)),
+        Proof("every acknowledged order is logged", f"{len(orders):,} orders", lost),
+        Proof("every payment call is logged", f"{len(keys):,} keys", unknown),
+        Proof("every logged run has finished", f"{len(facts.started):,} runs", open_runs),
+        Proof("the log is consistent", f"{facts.record_count:,} records", facts.contradictions),
     ]
 
 
 def differences(logs: Mapping[str, Log]) -> list[str]:
-    """Return every op that is not the same sound batch everywhere."""
+    """Report every op whose batch is not the same on all replicas."""
     found: list[str] = []
     for op, batches in enumerate(zip_longest(*logs.values()), start=1):
         hashes = [batch.hash.hex()[:8] if batch is not None else "nothing" for batch in batches]

@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import Answer, Question, StatusReply
 
 ANSWER_S = 10.0
-"""The new replica makes its directory; the primary answers when the group has decided."""
+"""How long to wait for a new replica to format its directory, or for the primary to commit."""
 
 
 async def replace(group: Group, lost: Replica) -> int:
-    """Kill a replica, empty its directory, and give its place to who starts there; the epoch."""
+    """Kill a replica, erase its directory and add it as a new member. Return the new epoch."""
     await lost.process.kill()
     for entry in lost.directory.iterdir():
         shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
@@ -44,18 +44,20 @@ async def _ask(replica: Replica, question: Question) -> Answer:
 
 
 async def _blank(replica: Replica) -> StatusReply:
-    """Wait until a replica says that it belongs to no group."""
+    """Wait until a replica reports that it belongs to no group."""
     deadline = time.monotonic() + READY_S
     while time.monotonic() < deadline:
         said = await replica.standing()
         if said is not None and said.status == ReplicaCondition.BLANK:
             return said
         await asyncio.sleep(LOOK_S)
-    raise NotReady(f"{replica.place.name} is not blank\n{replica.process.last_words()}")
+    raise NotReady(
+        f"{replica.place.name} did not start uninitialized\n{replica.process.last_words()}"
+    )
 
 
 async def _look(group: Group) -> GroupView:
-    """Wait until somebody leads; return the group as operators see it."""
+    """Wait for a primary, and return the group's state as an operator sees it."""
     await group.primary()
     said = (await group.standings()).values()
     view = judge([Reply(one.address, one, 0, one.at_us) for one in said if one is not None])
@@ -71,7 +73,7 @@ async def _until_member(group: Group, member: Member) -> int:
             wish = Replace(view.group_id, view.epoch, member, int(ANSWER_S * 1000))
             epoch = epoch_of(await _ask(primary, wish))
         except NoAnswer:
-            continue  # It was lost meanwhile; another one will lead.
+            continue  # The primary failed. Retry with the next one.
         if epoch is not None:
             return epoch
         await asyncio.sleep(LOOK_S)

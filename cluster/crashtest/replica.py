@@ -2,7 +2,7 @@
 
 SIGUSR1    an hour ahead
 SIGUSR2    an hour behind
-SIGHUP     right again
+SIGHUP     the correct time again
 """
 
 from __future__ import annotations
@@ -38,20 +38,20 @@ class SetClock(SystemClock):
         self.ahead_us = 0
 
     def wall_us(self) -> int:
-        """Microseconds since 1970, as this machine believes."""
+        """Return the shifted time, in microseconds since 1970."""
         return super().wall_us() + self.ahead_us
 
     def set(self, signal_number: int, frame: object) -> None:
-        """Handle a signal."""
+        """Set the offset that a signal stands for."""
         self.ahead_us = AHEAD_US[signal.Signals(signal_number)]
 
 
 TIMING = ProtocolTiming(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=1000 * MS)
-"""Faults last four seconds at most. With the default timeouts few of them would end a view."""
+"""Short timeouts. With the defaults, few faults would last long enough to cause a view change."""
 
 
 def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
-    """Do as `Engine.open`, with a clock that follows signals."""
+    """Like `Engine.open`, but with a clock that signals can shift."""
     clock, opening = SetClock(), OpenParameters()
     for number in AHEAD_US:
         signal.signal(number, clock.set)

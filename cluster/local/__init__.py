@@ -1,15 +1,15 @@
 """A real group of replicas on this machine, for demos, load and faults.
 
-    demo        `make demo-cluster`: kills the primary five times under load and checks the result
-    group       starts and stops a group, and polls its replicas
-    layout      the replicas' addresses: network namespaces, or loopback ports
-    ports       reserves those ports
-    links       the network between the replicas, which can be cut or slowed
-    children    the replicas' processes
-    bootstrap   creates their directories
-    replica     the program of one replica
-    app         its web server: the part that an application would write
-    load        the customers, and the ledger of the answers that they received
-    judge       compares the ledger with the payment log
-    failover    measures failover times
+demo        `make demo-cluster`: kills the primary five times under load and checks the result
+group       starts and stops a group, and polls its replicas
+layout      the replicas' addresses: network namespaces, or loopback ports
+ports       reserves those ports
+links       the network between the replicas, which can be cut or slowed
+children    the replicas' processes
+bootstrap   creates their directories
+replica     the program of one replica
+app         its web server: the part that an application would write
+load        the customers, and the ledger of the answers that they received
+judge       compares the ledger with the payment log
+failover    measures failover times
 """

@@ -26,13 +26,13 @@ from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
 OWN_PLACE = Path(__file__).with_name("run")
 SOCKET = "verbs.sock"
 REFUSED = b"!"
-"""The first byte of an answer that says no."""
+"""The first byte of an error reply."""
 END = b"\0"
-"""The last byte of every answer."""
+"""The last byte of every reply."""
 
 
 async def serve(verbs: Verbs, directory: Path) -> asyncio.Server:
-    """Take verbs from other terminals, one a connection."""
+    """Accept commands from other terminals, one on each connection."""
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         line = (await reader.readline()).decode(errors="replace")
@@ -47,17 +47,17 @@ async def serve(verbs: Verbs, directory: Path) -> asyncio.Server:
 
 
 async def tell(line: str, directory: Path) -> int:
-    """Say a verb to a running group; return the exit code."""
+    """Send a command to a running group, print the reply, and return the exit code."""
     try:
         reader, writer = await asyncio.open_unix_connection(short(directory / SOCKET))
     except OSError:
-        print(f"no group runs in {shown(directory)}: start one with `up`", file=sys.stderr)
+        print(f"no group is running in {shown(directory)}; start one with `up`", file=sys.stderr)
         return 1
     writer.write(line.encode() + b"\n")
     try:
         said = (await reader.readuntil(END)).removesuffix(END)
     except (asyncio.IncompleteReadError, ConnectionError):
-        print("the group hung up without an answer: it may have done it or not", file=sys.stderr)
+        print("the connection closed before the reply; the command may have run", file=sys.stderr)
         return 1
     finally:
         writer.close()
@@ -66,12 +66,12 @@ async def tell(line: str, directory: Path) -> int:
 
 
 def short(path: Path) -> str:
-    """Addresses of sockets are at most some hundred bytes long; from here is shorter."""
+    """Return a path or its relative form, whichever is shorter, to fit in a socket address."""
     return min(str(path), os.path.relpath(path), key=len)
 
 
 async def up(directory: Path, given: argparse.Namespace) -> None:
-    """Run a group until somebody ends us."""
+    """Run a group until Ctrl-C or SIGTERM."""
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
@@ -84,28 +84,32 @@ async def up(directory: Path, given: argparse.Namespace) -> None:
         server = await serve(verbs, directory)
         held.callback(server.close)
         print(await verbs.do("status"), flush=True)
-        print(f"logs: {shown(directory)}/*.log; `python -m cluster.local help` lists the verbs")
+        print(f"logs: {shown(directory)}/*.log; for commands, run `python -m cluster.local help`")
         if given.rate:
             customers = Customers([replica.place.web for replica in group.replicas.values()])
             await held.enter_async_context(customers.ordering(given.rate))
-            print(f"{given.rate:g} orders a second come in", flush=True)
+            print(f"placing {given.rate:g} orders per second", flush=True)
         await asyncio.Event().wait()
 
 
 def main() -> int:
-    """Start a group, or tell one what to do; return the exit code."""
+    """Start a group, or send it a command. Return the exit code."""
     parser = argparse.ArgumentParser(
         prog="python -m cluster.local",
-        description="Start a group on this machine, and do things to it from other terminals.",
+        description="Start a group on this machine, and control it from other terminals.",
         epilog=HELP,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("verb", nargs="+", help="`up` starts a group; the others are below")
-    parser.add_argument("--dir", type=Path, help="where the group keeps its files")
-    parser.add_argument("--size", type=int, choices=(3, 5), default=3)
-    parser.add_argument("--rate", type=float, default=0, help="orders a second")
-    parser.add_argument("--disks", action="store_true", help="small disks of their own, for `fill`")
-    parser.add_argument("--plain", action="store_true", help="ports instead of namespaces")
+    parser.add_argument(
+        "verb", nargs="+", metavar="command", help="`up` to start a group, or a command from below"
+    )
+    parser.add_argument("--dir", type=Path, help="the directory for the group's files")
+    parser.add_argument("--size", type=int, choices=(3, 5), default=3, help="number of replicas")
+    parser.add_argument("--rate", type=float, default=0, help="orders per second")
+    parser.add_argument(
+        "--disks", action="store_true", help="give each replica a small disk, for `fill`"
+    )
+    parser.add_argument("--plain", action="store_true", help="use loopback ports, not namespaces")
     given = parser.parse_args()
     directory: Path = given.dir or OWN_PLACE
     if given.verb != ["up"]:

@@ -34,14 +34,14 @@ if TYPE_CHECKING:
 
 
 class State(TypedDict):
-    """What every request finds in `request.state`."""
+    """The contents of `request.state`."""
 
     engine: Engine
 
 
 @workflow
 async def ping(ctx: Context) -> None:
-    """Nothing: its start is a commit like any other."""
+    """Do nothing. Starting this workflow costs one commit."""
 
 
 async def order(request: Request) -> JSONResponse:
@@ -60,7 +60,7 @@ async def order(request: Request) -> JSONResponse:
 
 
 async def give_review(request: Request) -> JSONResponse:
-    """Tell an order what its reviewer says. Sent twice it is one review."""
+    """Send a review to an order. A repeated request has no further effect."""
     engine: Engine = request.state.engine
     name = request.path_params["id"]
     agrees = bool((await request.json())["agrees"])
@@ -72,7 +72,7 @@ async def give_review(request: Request) -> JSONResponse:
 
 
 async def outcome(request: Request) -> JSONResponse:
-    """Wait for the end of an order."""
+    """Wait until an order has finished, and return its receipt."""
     engine: Engine = request.state.engine
     try:
         receipt = await engine.get(checkout, request.path_params["id"]).result()
@@ -82,22 +82,22 @@ async def outcome(request: Request) -> JSONResponse:
 
 
 async def commit(request: Request) -> JSONResponse:
-    """Commit something."""
+    """Start the `ping` workflow, and answer once the start is committed."""
     engine: Engine = request.state.engine
     name = request.path_params["id"]
     once = engine.options(request_id=name, on_conflict="use_existing", reuse="reject")
-    with suppress(AlreadyFinished):  # By an earlier attempt of the same request.
+    with suppress(AlreadyFinished):  # An earlier attempt of this request started it.
         await once.start(ping, name)
     return JSONResponse({"committed": name})
 
 
 async def ask_again(request: Request, error: Exception) -> JSONResponse:
-    """The engine cannot say now: no quorum, no primary for too long, or it stops."""
+    """Answer 503 if the group has no quorum or no primary, or if the engine is stopping."""
     return JSONResponse({"error": f"{type(error).__name__}: {error}"}, 503)
 
 
 OpenEngine = Callable[[str, list[Any], "Cluster"], Engine]
-"""Returns the engine of a replica: of a directory, its workflows, its group."""
+"""Opens a replica's engine, given its directory, its workflows and its group."""
 
 
 def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:

@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 
 
 def found(places: Sequence[Place], parent: Path) -> None:
-    """Format a directory for each replica of a new group, `parent/NAME` where it lives."""
+    """Format the directory `parent/NAME` for each replica of a new group."""
     members = tuple(
         Member(slot, place.name, join_address(*place.group), secrets.token_bytes(16))
         for slot, place in enumerate(places)
     )
     founded = BootstrapPoint(secrets.token_bytes(16))
-    calibration = calibrate(parent)  # They share a disk, which need not be measured for each.
+    calibration = calibrate(parent)  # The replicas share a disk, so measure it only once.
     for place, member in zip(places, members, strict=True):
         directory = place.directory(parent)
         make_directory(directory)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).parents[2]
 CLOSE_S = 15.0
-"""Closing in good order takes a replica at most so long; then it is killed."""
+"""How long a replica may take to shut down cleanly before it is killed."""
 
 
 class Child:
@@ -26,7 +26,7 @@ class Child:
     def __init__(
         self, module: str, *arguments: str, log: Path, enter: Sequence[str] = (), **variables: str
     ) -> None:
-        """`enter`: words before the command. `variables` are added to the environment."""
+        """`enter` is a prefix for the command, and `variables` are added to the environment."""
         self._command = [*enter, sys.executable, "-m", module, *arguments]
         self._environment = os.environ | variables
         self._process: Process | None = None
@@ -34,49 +34,49 @@ class Child:
 
     @property
     def pid(self) -> int:
-        """The process id; a child that was never started has none."""
+        """The process ID. The child must have been started."""
         assert self._process is not None
         return self._process.pid
 
     @property
     def is_alive(self) -> bool:
-        """Whether its process is there, stopped or not."""
+        """Whether the process exists. A paused process counts."""
         return self._process is not None and self._process.returncode is None
 
     async def start(self) -> None:
-        """Start it. It must not be alive."""
+        """Start the process, which must not be running."""
         assert not self.is_alive, "started twice"
         with self.log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *self._command,
                 cwd=ROOT,
                 env=self._environment,
-                stdin=asyncio.subprocess.PIPE,  # Never written: its end tells that we are gone.
+                stdin=asyncio.subprocess.PIPE,  # The child detects our exit by end of file.
                 stdout=log,
                 stderr=log,
-                start_new_session=True,  # Ctrl-C is for us; what happens to them we decide.
+                start_new_session=True,  # Ctrl-C reaches only the parent.
             )
 
     def send(self, signal_number: signal.Signals) -> None:
-        """Send a signal, if anybody is there to get it."""
+        """Send a signal if the process exists."""
         if self.is_alive:
             assert self._process is not None
             with suppress(ProcessLookupError):
                 self._process.send_signal(signal_number)
 
     async def ended(self) -> int:
-        """Wait for its end; return the exit code, or minus the signal."""
+        """Wait until the process exits. Return its exit code, or the negated signal number."""
         assert self._process is not None
         return await self._process.wait()
 
     async def kill(self) -> None:
-        """SIGKILL: no handler, no cleanup, no goodbye."""
+        """Send SIGKILL, and wait until the process has exited."""
         self.send(signal.SIGKILL)
         if self._process is not None:
             await self._process.wait()
 
     async def close(self) -> None:
-        """SIGTERM, and SIGKILL if that is not heard."""
+        """Send SIGTERM, and SIGKILL if the process has not exited after `CLOSE_S`."""
         self.send(signal.SIGTERM)
         self.send(signal.SIGCONT)
         try:
@@ -86,7 +86,7 @@ class Child:
             await self.kill()
 
     def last_words(self, lines: int = 15) -> str:
-        """The end of what it wrote."""
+        """Return the last lines of the process's output."""
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-lines:])
 
     async def __aenter__(self) -> Self:

@@ -20,21 +20,21 @@ if TYPE_CHECKING:
 
 HELP = """\
 R is a replica's name, or `primary`, or `backup`.
-  status               who leads, and how far everybody is
-  hand-over            the primary lets another one lead
-  kill R               SIGKILL
-  stop R               SIGTERM: it hands over and closes in good order
-  start R              start it again
-  pause R [MS]         SIGSTOP, for so long or until `resume`
-  resume R             SIGCONT
-  cut R R              nothing passes between the two
-  cut-one-way R R      the second hears nothing of the first
-  isolate R            it hears nobody, and nobody hears it
-  slow R R MS          what the first says reaches the second so much later
-  heal                 every link is whole and fast again
-  fill R               no space is left on its disk; needs --disks
-  empty R              there is space again
-  fail R               the next write or flush of its disk fails with EIO"""
+  status               show each replica's role and log position
+  hand-over            make another replica the primary
+  kill R               kill R with SIGKILL
+  stop R               stop R cleanly with SIGTERM; a primary hands over first
+  start R              start R again
+  pause R [MS]         pause R with SIGSTOP, for MS milliseconds or until `resume`
+  resume R             resume R with SIGCONT
+  cut R R              block traffic between two replicas
+  cut-one-way R R      block traffic from the first replica to the second
+  isolate R            block traffic between R and all other replicas
+  slow R R MS          delay traffic from the first replica to the second by MS milliseconds
+  heal                 remove all cuts and delays
+  fill R               fill R's disk; needs `up --disks`
+  empty R              free the space that `fill` used
+  fail R               make R's next write or flush fail with EIO"""
 
 
 class NoSuchVerb(ValueError):
@@ -65,17 +65,17 @@ class Verbs:
         }
 
     async def do(self, line: str) -> str:
-        """Do what a line says and return what to tell. Raises `NoSuchVerb`, `disks.NoFault`."""
+        """Execute a command and return its reply. Raises `NoSuchVerb` or `disks.NoFault`."""
         verb, *words = line.split() or ["help"]
         if verb not in self._verbs:
             raise NoSuchVerb(HELP)
         method, replicas, numbers = self._verbs[verb]
         if not replicas <= len(words) <= replicas + numbers:
-            raise NoSuchVerb(f"{verb} takes other words than {' '.join(words) or 'none'}\n{HELP}")
+            raise NoSuchVerb(f"wrong number of arguments for {verb}\n{HELP}")
         try:
             more = [float(word) for word in words[replicas:]]
         except ValueError:
-            raise NoSuchVerb(f"{words[replicas]} is no number of milliseconds") from None
+            raise NoSuchVerb(f"{words[replicas]} is not a number of milliseconds") from None
         return await method(*[await self._replica(word) for word in words[:replicas]], *more)
 
     async def _replica(self, word: str) -> Replica:
@@ -85,7 +85,7 @@ class Verbs:
             backups = [r for r in group.alive if r.place.name != primary]
             return group[primary] if word == "primary" else backups[0]
         if word not in group.replicas:
-            raise NoSuchVerb(f"{word} is no replica; there are {', '.join(group.replicas)}")
+            raise NoSuchVerb(f"no replica is named {word}; use one of {', '.join(group.replicas)}")
         return group[word]
 
     async def _status(self) -> str:
@@ -109,69 +109,69 @@ class Verbs:
 
     async def _hand_over(self) -> str:
         failover = await fail_over(self._group, hand_over)
-        return f"{failover.new} leads, its first commit came after {failover.took_ms:.0f} ms"
+        return f"{failover.new} is the new primary; first commit after {failover.took_ms:.0f} ms"
 
     async def _kill(self, replica: Replica) -> str:
         await replica.process.kill()
-        return f"{replica.place.name} is dead"
+        return f"{replica.place.name} was killed"
 
     async def _stop(self, replica: Replica) -> str:
         await replica.process.close()
-        return f"{replica.place.name} has ended"
+        return f"{replica.place.name} has stopped"
 
     async def _start(self, replica: Replica) -> str:
         if replica.process.is_alive:
-            return f"{replica.place.name} is running"
+            return f"{replica.place.name} is already running"
         await replica.process.start()
-        return f"{replica.place.name} starts"
+        return f"{replica.place.name} is starting"
 
     async def _pause(self, replica: Replica, for_ms: float | None = None) -> str:
         replica.process.send(signal.SIGSTOP)
         if for_ms is None:
-            return f"{replica.place.name} stands still"
+            return f"{replica.place.name} is paused"
         await asyncio.sleep(for_ms / 1e3)
         await self._resume(replica)
-        return f"{replica.place.name} stood still for {for_ms:g} ms"
+        return f"{replica.place.name} was paused for {for_ms:g} ms"
 
     async def _resume(self, replica: Replica) -> str:
         replica.process.send(signal.SIGCONT)
-        return f"{replica.place.name} goes on"
+        return f"{replica.place.name} has resumed"
 
     async def _cut_one_way(self, one: Replica, other: Replica) -> str:
         if one is other:
-            raise NoSuchVerb("a link has two ends")
+            raise NoSuchVerb("name two different replicas")
         self._group.links[one.place.name, other.place.name].cut()
-        return f"{other.place.name} hears nothing of {one.place.name}"
+        return f"traffic from {one.place.name} to {other.place.name} is blocked"
 
     async def _cut(self, one: Replica, other: Replica) -> str:
         await self._cut_one_way(one, other)
         await self._cut_one_way(other, one)
-        return f"nothing passes between {one.place.name} and {other.place.name}"
+        return f"traffic between {one.place.name} and {other.place.name} is blocked"
 
     async def _isolate(self, replica: Replica) -> str:
         for pair in self._group.links:
             if replica.place.name in pair:
                 self._group.links[pair].cut()
-        return f"{replica.place.name} is alone"
+        return f"{replica.place.name} is isolated"
 
     async def _slow(self, one: Replica, other: Replica, by_ms: float = 50.0) -> str:
         if one is other:
-            raise NoSuchVerb("a link has two ends")
+            raise NoSuchVerb("name two different replicas")
         self._group.links[one.place.name, other.place.name].delay_s = by_ms / 1e3
-        return f"{other.place.name} hears {one.place.name} {by_ms:g} ms late"
+        return f"traffic from {one.place.name} to {other.place.name} is delayed by {by_ms:g} ms"
 
     async def _heal(self) -> str:
         self._group.links.heal()
-        return "every link is whole"
+        return "all links are restored"
 
     async def _fill(self, replica: Replica) -> str:
         disks.fill(replica)
-        return f"no space is left on the disk of {replica.place.name}"
+        return f"the disk of {replica.place.name} is full"
 
     async def _empty(self, replica: Replica) -> str:
         disks.empty(replica)
-        return f"there is space on the disk of {replica.place.name}"
+        return f"the disk of {replica.place.name} has free space again"
 
     async def _fail(self, replica: Replica) -> str:
         await disks.fail(replica)
-        return f"a write of {replica.place.name} has failed"
+        return f"a write or flush of {replica.place.name} failed with EIO"

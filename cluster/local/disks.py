@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from cluster.local.layout import Place
 
 DISK_MIB = 640
-"""A log begins with less than 100 MiB, and no new runs are taken with less than 192 MiB free."""
+"""A new log takes less than 100 MiB, and an engine rejects new runs below 192 MiB of free space."""
 FILLER = "filler"
 WRITES = "pwritev2,pwrite64,fdatasync"
 INJECT_S = 20.0
@@ -35,7 +35,7 @@ class NoFault(Exception):
 def attach(place: Place, directory: Path, image: Path) -> None:
     """Mount a new disk at a replica's directory. Raises `NoNamespaces`."""
     if not place.enter:
-        raise NoNamespaces("a disk of its own needs a namespace")
+        raise NoNamespaces("--disks needs namespaces: run as root on Linux, without --plain")
     directory.mkdir()
     with image.open("wb") as file:
         file.truncate(DISK_MIB * 1024 * 1024)
@@ -44,9 +44,9 @@ def attach(place: Place, directory: Path, image: Path) -> None:
 
 
 def fill(replica: Replica) -> None:
-    """Leave no byte free. Raises `NoFault`."""
+    """Fill a replica's disk completely. Raises `NoFault`."""
     if not replica.has_own_disk:
-        raise NoFault("only a disk of its own can be filled: start the group with --disks")
+        raise NoFault("the replica has no separate disk to fill; start the group with --disks")
     fd = os.open(replica.directory / FILLER, os.O_WRONLY | os.O_CREAT, 0o600)
     try:
         piece = 64 * 1024 * 1024
@@ -60,18 +60,18 @@ def fill(replica: Replica) -> None:
 
 
 def empty(replica: Replica) -> None:
-    """Give back what `fill` took."""
+    """Free the space that `fill` used."""
     with suppress(FileNotFoundError):
         (replica.directory / FILLER).unlink()
 
 
 async def fail(replica: Replica) -> None:
-    """Let the next write or flush of a running replica fail with EIO. Raises `NoFault`.
+    """Make the next write or flush of a running replica fail with EIO. Raises `NoFault`.
 
-    Returns when that has happened. If it was one of the log, its engine stops and its process ends.
+    Returns once the failure has happened. If it hit the log, the replica's process exits.
     """
     if shutil.which("strace") is None:
-        raise NoFault("no strace on the PATH")
+        raise NoFault("this fault needs strace, which is not on the PATH")
     words = ["-e", f"trace={WRITES}", "-e", f"inject={WRITES}:error=EIO:when=1"]
     strace = await asyncio.create_subprocess_exec(
         *("strace", "-f", "-p", str(replica.process.pid), *words),
@@ -90,6 +90,6 @@ async def fail(replica: Replica) -> None:
         pass
     finally:
         with suppress(ProcessLookupError):
-            strace.terminate()  # What it traces goes on without it.
+            strace.terminate()  # The replica keeps running.
         await strace.wait()
-    raise NoFault(f"nothing was written, or strace may not trace here: {said}")
+    raise NoFault(f"the replica wrote nothing, or strace is not permitted to attach: {said}")

@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 
 LIMIT_S = 120.0
 HANDOVER_S = 60.0
-"""Functions that run have two seconds to end."""
+"""The time limit for a handover, which gives running steps two seconds to finish."""
 SETTLE_S = 0.5
-"""Who has just come back is still busy with that."""
+"""A pause between rounds, in which the restarted replica catches up."""
 
 
 class NoSuccessor(Exception):
@@ -51,11 +51,11 @@ class Failover:
 
 
 Strike = Callable[["Replica"], Awaitable[float]]
-"""Ends the lead of a replica; returns when that began, by `time.perf_counter`."""
+"""A fault that removes a primary. It returns its start time, from `time.perf_counter`."""
 
 
 async def fail_over(group: Group, strike: Strike) -> Failover:
-    """Strike the primary of a complete group; return how long it took. Raises `NoSuccessor`."""
+    """Apply a fault to a healthy group's primary and time the failover. Raises `NoSuccessor`."""
     old = await group.complete()
     others = [replica for replica in group.alive if replica.place.name != old]
     struck = await strike(group[old])
@@ -67,7 +67,7 @@ async def fail_over(group: Group, strike: Strike) -> Failover:
         async with asyncio.timeout(LIMIT_S):
             await asyncio.wait(pings, return_when=asyncio.FIRST_COMPLETED)
     except TimeoutError:
-        raise NoSuccessor(f"no commit for {LIMIT_S:g} s after {old} was struck") from None
+        raise NoSuccessor(f"no commit within {LIMIT_S:g} s of the fault on {old}") from None
     finally:
         took_ms = (time.perf_counter() - struck) * 1e3
         for ping in pings:
@@ -75,27 +75,27 @@ async def fail_over(group: Group, strike: Strike) -> Failover:
         await asyncio.gather(*pings, return_exceptions=True)
     new = await group.until(
         lambda said: any(name != old for name in leaders(said)),
-        f"nobody leads after {old}",
+        f"no primary has replaced {old}",
     )
     return Failover(old, next(name for name in new if name != old), took_ms)
 
 
 async def kill(primary: Replica) -> float:
-    """`kill -9`: the system closes its connections, which the others notice."""
+    """Send SIGKILL. The kernel closes the connections, so the backups notice at once."""
     begun = time.perf_counter()
     primary.process.send(signal.SIGKILL)
     return begun
 
 
 async def pause(primary: Replica) -> float:
-    """A machine that hangs: nobody is told, and only silence speaks."""
+    """Send SIGSTOP, as if the machine hung. The backups notice only by a timeout."""
     begun = time.perf_counter()
     primary.process.send(signal.SIGSTOP)
     return begun
 
 
 async def hand_over(primary: Replica) -> float:
-    """What an operator does before a restart. Raises `NoSuccessor` where it is refused."""
+    """Request a handover, as before a planned restart. Raises `NoSuccessor` if it is refused."""
     standing = await primary.standing()
     if standing is None:
         raise NoSuccessor(f"{primary.place.name} does not answer")
@@ -105,12 +105,12 @@ async def hand_over(primary: Replica) -> float:
     begun = time.perf_counter()
     answer = await ask_replica(address, question, timeout_s=HANDOVER_S)
     if not isinstance(answer, OperationStarted):
-        raise NoSuccessor(f"{primary.place.name} does not hand over: {answer}")
+        raise NoSuccessor(f"{primary.place.name} refused the handover: {answer}")
     return begun
 
 
 async def _commit(replica: Replica, name: str) -> None:
-    """Return when something new is committed."""
+    """Retry a request until the group commits it."""
     while True:
         try:
             status, _ = await ask(replica.place.web, "POST", f"/pings/{name}", timeout_s=LIMIT_S)
@@ -122,13 +122,13 @@ async def _commit(replica: Replica, name: str) -> None:
 
 
 def summary(took_ms: Sequence[float]) -> str:
-    """Median and the slow end."""
+    """Format the median, the 99th percentile and the maximum."""
     if len(took_ms) < 2:
         return f"{took_ms[0]:.0f} ms"
     p99 = quantiles(took_ms, n=100, method="inclusive")[-1]
     return (
         f"median {median(took_ms):.0f} ms, p99 {p99:.0f} ms, longest {max(took_ms):.0f} ms"
-        f" of {len(took_ms)}"
+        f" in {len(took_ms)} failovers"
     )
 
 
@@ -136,7 +136,7 @@ STRIKES = {"kill": kill, "pause": pause, "hand-over": hand_over}
 
 
 async def measure(directory: Path, strike: str, rounds: int, settle_s: float) -> list[float]:
-    """Strike one primary after the other; return the milliseconds of each."""
+    """Apply a fault to each new primary in turn. Return the failover times in milliseconds."""
     took_ms: list[float] = []
     async with local_group(directory, isolated=False, has_links=False) as group:
         for _ in range(rounds):
@@ -153,10 +153,10 @@ async def measure(directory: Path, strike: str, rounds: int, settle_s: float) ->
 
 
 def main() -> None:
-    """Measure, with nothing between the replicas."""
+    """Measure failovers on loopback, without relays between the replicas."""
     parser = argparse.ArgumentParser(prog="python -m cluster.local.failover")
-    parser.add_argument("strike", choices=STRIKES)
-    parser.add_argument("--rounds", type=int, default=20)
+    parser.add_argument("strike", choices=STRIKES, help="what to do to the primary")
+    parser.add_argument("--rounds", type=int, default=20, help="number of failovers")
     parser.add_argument("--settle", type=float, default=SETTLE_S, help="seconds between rounds")
     given = parser.parse_args()
     with TemporaryDirectory(prefix=".fusee-failover-", dir=".") as scratch:

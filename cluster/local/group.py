@@ -33,10 +33,10 @@ if TYPE_CHECKING:
 
 NAMES = "abcde"
 LOOK_S = 0.02
-"""How often somebody who waits for the group looks again."""
+"""The polling interval while waiting for the group."""
 READY_S = 60.0
 LAG_OPS_MAX = 64
-"""Under load nobody is ever quite level."""
+"""How far a replica may lag and still count as caught up. Under load there is always some lag."""
 
 
 class NotReady(Exception):
@@ -44,7 +44,7 @@ class NotReady(Exception):
 
 
 Standings = dict[str, StatusReply | None]
-"""By replica; None for those who do not answer."""
+"""Each replica's status, or None if it does not answer."""
 
 
 @dataclass(frozen=True)
@@ -54,11 +54,11 @@ class Replica:
     place: Place
     process: Child
     directory: Path
-    """As seen from here."""
+    """The path of its directory, as seen from this process."""
     has_own_disk: bool = False
 
     async def standing(self) -> StatusReply | None:
-        """Return how it says that it stands, None if it does not answer."""
+        """Return the replica's status, or None if it does not answer."""
         if not self.process.is_alive:
             return None
         try:
@@ -82,28 +82,31 @@ class Group:
 
     @property
     def alive(self) -> list[Replica]:
-        """Replicas that have a process."""
+        """The replicas whose process exists."""
         return [replica for replica in self.replicas.values() if replica.process.is_alive]
 
     async def standings(self) -> Standings:
-        """Ask everybody at once."""
+        """Request the status of all replicas concurrently."""
         said = await asyncio.gather(*(replica.standing() for replica in self.replicas.values()))
         return dict(zip(self.replicas, said, strict=True))
 
     async def primary(self) -> str:
-        """Wait until a replica leads, and return its name. Raises `NotReady`."""
-        return (await self.until(lambda said: bool(leaders(said)), "nobody leads"))[0]
+        """Wait until there is a primary, and return its name. Raises `NotReady`."""
+        return (await self.until(lambda said: bool(leaders(said)), "the group has no primary"))[0]
 
     async def complete(self) -> str:
-        """Wait until a replica leads, all others follow it, and none lags; return the primary."""
-        return (await self.until(_is_complete, "the group is not complete"))[0]
+        """Wait until all replicas are in one view and caught up. Return the primary's name."""
+        return (await self.until(_is_complete, "not all replicas are caught up"))[0]
 
     async def level(self) -> None:
-        """Wait until everybody's disk holds all of the log. Only without load it stays so."""
-        await self.until(_is_level, "the logs are not equally long")
+        """Wait until every replica has the whole log on disk. Stop the load first."""
+        await self.until(_is_level, "the replicas' logs differ in length")
 
     async def until(self, claim: Callable[[Standings], bool], trouble: str) -> list[str]:
-        """Wait until something holds of everybody's standing; return who leads then."""
+        """Poll until `claim` holds for the statuses, and return the primaries.
+
+        Raises `NotReady` after `READY_S`, with `trouble` as the start of its message.
+        """
         deadline = time.monotonic() + READY_S
         while not claim(said := await self.standings()):
             if time.monotonic() > deadline:
@@ -119,7 +122,7 @@ class Group:
 
 
 def leaders(said: Standings) -> list[str]:
-    """Return who says that it leads, the latest view first."""
+    """Return the replicas that report being primary, the one with the latest view first."""
     leading = [(one.view, name) for name, one in said.items() if one and one.is_leading]
     return [name for _, name in sorted(leading, reverse=True)]
 
@@ -151,19 +154,23 @@ async def local_group(
     own_disks: bool = False,
     program: str = "cluster.local.replica",
 ) -> AsyncGenerator[Group]:
-    """Found a group in an empty directory and start it, with its payment service.
+    """Create and start a group in an empty directory, together with its payment service.
 
-    isolated: in network namespaces, where this machine allows them. has_links: False lets
-    replicas call each other without a relay between them, for measuring; on loopback only.
-    own_disks: each replica has a small disk of its own; raises `NoNamespaces` where that cannot
-    be. program: the module that each replica runs. Yields when all processes are started;
-    `Group.complete` waits for them.
+    Yields once all processes have started. Use `Group.complete` to wait until they are ready.
+
+    Args:
+        directory: Where the replicas keep their data and output.
+        size: The number of replicas.
+        isolated: Use network namespaces if this machine allows them.
+        has_links: If False, replicas connect directly on loopback, without relays.
+        own_disks: Give each replica a small disk. Raises `NoNamespaces` if that is impossible.
+        program: The module that each replica runs.
     """
     names = NAMES[:size]
     async with AsyncExitStack() as held:
         places = plain_places(names, has_links=has_links)
         if isolated and has_links:
-            with suppress(NoNamespaces):  # Plain ports serve as well; `Place.enter` tells.
+            with suppress(NoNamespaces):  # Fall back to loopback ports.
                 places = held.enter_context(namespaces(names))
         if own_disks:
             for place in places:

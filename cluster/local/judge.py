@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def prove(ledger: Ledger, calls: Sequence[Call]) -> list[Proof]:
-    """Return every promise, and what breaks it."""
+    """Check each guarantee, and return the violations found."""
     promised = sorted(ledger.acknowledged)
     theirs = [call for call in calls if call.order in ledger.acknowledged]
     strangers = sorted({call.order for call in calls} - ledger.placed)
@@ -37,17 +37,19 @@ def prove(ledger: Ledger, calls: Sequence[Call]) -> list[Proof]:
 
 
 def untrue(ledger: Ledger, calls: Sequence[Call]) -> list[str]:
-    """A receipt names the service's own ids, and says what really was done last."""
+    """Report receipts whose IDs or outcome do not match the payment service's log."""
     done = {(call.order, call.id): call.kind for call in calls if call.took_effect}
     found: list[str] = []
     for order, told in ledger.receipts.items():
         try:
             receipt = msgspec.convert(told, Receipt)
         except msgspec.ValidationError as error:
-            found.append(f"{order}: told {told}, which is no receipt: {error}")
+            found.append(f"{order}: the answer {told} is not a receipt: {error}")
             continue
         charge = done.get((order, receipt.charge))
         settlement = done.get((order, receipt.settlement))
         if (charge, settlement) != ("charge", "capture" if receipt.shipped else "refund"):
-            found.append(f"{order}: told {told}, done were {charge} and {settlement}")
+            found.append(
+                f"{order}: the receipt is {told}, but the log has {charge} and {settlement}"
+            )
     return found

@@ -4,10 +4,9 @@
       198.18.7.1:7001  a's address   <--->    7001 its group, 8000 its web server
       198.18.7.5:7001  b's address   <--->  replica b                198.18.7.6
 
-Every replica's address in the group is on the host's side, where the links are
-(`cluster.local.links`); there is no other way from one replica to another. A namespace is held
-by a process of ours and ends with it, and its cable with the namespace, so nothing is left
-behind however we end.
+Every replica's member address is on the host's side, where the relays of `cluster.local.links`
+listen. There is no other route between replicas. A child process holds each namespace, and the
+namespace and its veth pair disappear when that process exits, so nothing is ever left behind.
 """
 
 from __future__ import annotations
@@ -45,22 +44,22 @@ class Place:
     group: Address
     """Its address in the group's table of members."""
     listens: Address
-    """Where it really listens for the group. The same as `group` where there are no links."""
+    """The address that it listens on. It equals `group` if there are no relays."""
     web: Address
     outside: str
-    """The host's address as seen from there."""
+    """The host's address, as seen from the replica."""
     enter: tuple[str, ...] = ()
-    """Words before a command that make it run there."""
+    """A prefix that makes a command run in the replica's namespace."""
     root: Path = Path("/")
-    """Its file system, as seen from here."""
+    """The root of its file system, as seen from this process."""
 
     def directory(self, parent: Path) -> Path:
-        """Where its directory is, as seen from here."""
+        """Return the path of its directory, as seen from this process."""
         return self.root / (parent / self.name).absolute().relative_to("/")
 
 
 def plain_places(names: Sequence[str], *, has_links: bool = True) -> list[Place]:
-    """Places on loopback, each of three ports."""
+    """Return loopback addresses for the replicas, with three ports for each."""
     ports = iter(free_ports(3 * len(names)))
     host = "127.0.0.1"
     places: list[Place] = []
@@ -72,23 +71,23 @@ def plain_places(names: Sequence[str], *, has_links: bool = True) -> list[Place]
 
 @contextmanager
 def namespaces(names: Sequence[str]) -> Generator[list[Place]]:
-    """Places in namespaces of their own. Raises `NoNamespaces`."""
+    """Create a namespace for each replica. Raises `NoNamespaces`."""
     if sys.platform != "linux" or os.geteuid() != 0:
-        raise NoNamespaces("not root on Linux")
+        raise NoNamespaces("network namespaces need root on Linux")
     programs = {name: shutil.which(name, path=f"{os.environ.get('PATH', '')}:/sbin:/usr/sbin")
                 for name in ("ip", "unshare", "nsenter")}  # fmt: skip
     missing = [name for name, path in programs.items() if path is None]
     if missing:
-        raise NoNamespaces(f"no {missing[0]} on the PATH")
+        raise NoNamespaces(f"network namespaces need {missing[0]}, which is not on the PATH")
     net = _free_net()
     with ExitStack() as held:
         yield [held.enter_context(_namespace(net, slot, name)) for slot, name in enumerate(names)]
 
 
 def _free_net() -> str:
-    """Return the first three numbers of a network that nobody on this host has.
+    """Return the first three octets of a network that this host does not use.
 
-    198.18/15 is set aside for measuring, so it is nowhere on the internet either.
+    198.18/15 is reserved for benchmarks, so it is not routed on the internet either.
     """
     used = run_command("ip", "-o", "-4", "addr")
     for step in range(256):
@@ -102,7 +101,7 @@ def _free_net() -> str:
 def _namespace(net: str, slot: int, name: str) -> Generator[Place]:
     host, own = f"{net}.{4 * slot + 1}", f"{net}.{4 * slot + 2}"
     cable = f"fz{net.rpartition('.')[2]}-{name}"[:15]
-    # It ends when its input does, which is when we do.
+    # The holder exits at the end of its input, which is when this process exits.
     holder = subprocess.Popen(
         ["unshare", "--net", "--mount", "sh", "-c", "echo; read _"],
         stdin=subprocess.PIPE,
@@ -131,7 +130,7 @@ def _namespace(net: str, slot: int, name: str) -> Generator[Place]:
 
 
 def run_command(*command: str) -> str:
-    """Run a command of the system; return what it prints. Raises `NoNamespaces`."""
+    """Run a system command and return its output. Raises `NoNamespaces` if it fails."""
     try:
         ran = subprocess.run(
             command, capture_output=True, text=True, timeout=COMMAND_S, check=False

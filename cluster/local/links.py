@@ -1,14 +1,14 @@
 """The network between replicas on one machine: every directed link can be cut or slowed.
 
     async with Links({"a": ("127.0.0.1", 7101), "b": ...}) as links:
-        await links.lead(("127.0.0.1", 7002), "b")       who calls 7002 reaches b, through here
-        links["a", "b"].cut()                            b hears nothing of a; a still hears b
+        await links.lead(("127.0.0.1", 7002), "b")       port 7002 relays to b
+        links["a", "b"].cut()                            blocks a to b, but not b to a
         links["a", "b"].delay_s = 0.05
         links.heal()
 
-A replica's address in the group leads to a relay before it. Who calls is in the first frame, the
-hello. What cannot pass waits and passes later, as TCP does it over a broken wire; the end of a
-connection is such a message too. Operators' calls always pass.
+Each replica's member address belongs to a relay, which identifies the caller by its hello frame.
+Data on a cut link waits and is delivered when the link heals, as with TCP retransmission. The same
+applies to the close of a connection. Operators' connections are never blocked.
 """
 
 from __future__ import annotations
@@ -36,26 +36,26 @@ class Link:
 
     def __init__(self) -> None:
         self.delay_s = 0.0
-        """What is said arrives so much later, at most twice as much."""
+        """The delay for data on this link. The actual delay can be up to twice as long."""
         self._open = asyncio.Event()
         self._open.set()
 
     @property
     def is_cut(self) -> bool:
-        """Nothing passes."""
+        """Whether the link is blocked."""
         return not self._open.is_set()
 
     def cut(self) -> None:
-        """Let nothing pass."""
+        """Block the link."""
         self._open.clear()
 
     def heal(self) -> None:
-        """Let everything pass, at once."""
+        """Unblock the link and remove its delay."""
         self.delay_s = 0.0
         self._open.set()
 
     async def pass_by(self) -> None:
-        """Return when something that is said now arrives."""
+        """Wait for the link's delay, and then until the link is not cut."""
         if self.delay_s:
             await asyncio.sleep(self.delay_s)
         if self.is_cut:
@@ -66,7 +66,7 @@ class Links:
     """All links of a group, and the relays that they consist of."""
 
     def __init__(self, replicas: Mapping[str, Address]) -> None:
-        """`replicas`: where each really listens, in the order of slots."""
+        """`replicas` maps each name to the address that it listens on, in the order of slots."""
         self._replicas = dict(replicas)
         self._links = {(a, b): Link() for a in replicas for b in replicas if a != b}
         self._free = Link()
@@ -80,15 +80,15 @@ class Links:
         return iter(self._links)
 
     def heal(self) -> None:
-        """Everything passes everywhere."""
+        """Remove all cuts and delays."""
         for link in self._links.values():
             link.heal()
 
     async def lead(self, address: Address, replica: str) -> None:
-        """Listen at a replica's address in the group. Raises OSError."""
+        """Start a relay from a replica's member address to the replica. Raises OSError."""
 
         def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            # Our own task: some Pythons log an error when one that the server made is cancelled.
+            # Use our own task: some Python versions log an error if the server's task is cancelled.
             task = asyncio.create_task(self._relay(reader, writer, replica))
             self._relays.add(task)
             task.add_done_callback(self._relays.discard)
@@ -103,7 +103,7 @@ class Links:
         there = self._links.get((caller, replica), self._free)
         back = self._links.get((replica, caller), self._free)
         await there.pass_by()
-        with suppress(OSError):  # The replica is dead: so is this connection.
+        with suppress(OSError):  # The replica is down, so drop this connection.
             far_reader, far_writer = await asyncio.open_connection(
                 *self._replicas[replica], limit=READ_BYTES
             )
@@ -116,9 +116,10 @@ class Links:
                 far_writer.transport.abort()
 
     async def _hello(self, reader: asyncio.StreamReader) -> tuple[bytes, str]:
-        """Return what a caller has said, and which replica it is; "" for everybody else."""
+        """Return the bytes read so far and the calling replica's name, or "" for other callers."""
         decoder, said = FrameDecoder(), b""
-        with suppress(BadFrame, msgspec.MsgspecError, ConnectionError):  # For the replica to judge.
+        # Leave bad input to the replica.
+        with suppress(BadFrame, msgspec.MsgspecError, ConnectionError):
             while data := await reader.read(READ_BYTES):
                 said += data
                 decoder.feed(data)
@@ -148,12 +149,12 @@ class Links:
 
 
 async def _carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, link: Link) -> None:
-    """Carry one direction to its end, which is carried too."""
+    """Relay one direction of a connection, including its close."""
     with suppress(ConnectionError):
         while data := await reader.read(READ_BYTES):
             await link.pass_by()
             writer.write(data)
             await writer.drain()
     await link.pass_by()
-    # Replicas never half-close: whoever hears of the end has nobody to answer any more.
+    # Replicas never half-close, so the end of one direction ends the whole connection.
     writer.transport.abort()

@@ -25,11 +25,11 @@ if TYPE_CHECKING:
     from examples.checkout.orders import Order
 
 PATIENCE_S = 300.0
-"""How long a customer goes on asking."""
+"""How long a customer keeps retrying."""
 PAUSE_S_MIN = 0.01
 PAUSE_S_MAX = 0.5
 WAITING_MAX = 2_000
-"""Customers at a time; those who come then go elsewhere."""
+"""The limit on unfinished orders. While it is reached, new orders are skipped."""
 
 
 @dataclass
@@ -39,16 +39,16 @@ class Ledger:
     placed: set[str] = field(default_factory=set[str])
     acknowledged: set[str] = field(default_factory=set[str])
     receipts: dict[str, object] = field(default_factory=dict[str, object])
-    """The JSON that was told as the end of each order, whatever it is."""
+    """The JSON that each customer received as the result, not yet validated."""
     troubles: list[str] = field(default_factory=list[str])
-    """Orders that ended in another way than with a receipt, and why."""
+    """The orders that ended without a receipt, each with the reason."""
     repeated: int = 0
-    """Requests that were sent again."""
+    """The number of retried requests."""
     ack_ms: list[float] = field(default_factory=list[float])
 
     @property
     def waiting(self) -> int:
-        """Orders whose customer has not heard the end yet."""
+        """The number of orders that are still waiting for a result."""
         return len(self.placed) - len(self.receipts) - len(self.troubles)
 
 
@@ -66,10 +66,9 @@ class Customers:
 
     @asynccontextmanager
     async def ordering(self, rate: float) -> AsyncGenerator[None]:
-        """Within the block orders come, `rate` a second.
+        """Place `rate` orders per second while the block runs.
 
-        Leaving it waits until every customer has heard how the order ended; after an error
-        nobody waits.
+        A normal exit waits until every order has a result. An exception cancels the customers.
         """
         flow = asyncio.create_task(self._order(rate))
         try:
@@ -107,7 +106,7 @@ class Customers:
             ledger.troubles.append(f"{order.id}: {trouble}")
 
     async def _ask(self, method: str, path: str, body: object = None) -> Any:
-        """Ask one replica after the other until one answers. Raises `GaveUp`."""
+        """Try the replicas in turn until one answers. Raises `GaveUp`."""
         deadline = time.monotonic() + PATIENCE_S
         pause_s = PAUSE_S_MIN
         while True:
@@ -121,14 +120,14 @@ class Customers:
             except Unreachable as error:
                 said = str(error)
             if time.monotonic() > deadline:
-                raise GaveUp(f"no answer for {PATIENCE_S:g} s; the last was {said}")
+                raise GaveUp(f"no success after {PATIENCE_S:g} s; last error: {said}")
             self.ledger.repeated += 1
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_S_MAX)
 
 
 def endless_orders() -> Iterator[Order]:
-    """The orders of the file, and again under new numbers."""
+    """Repeat the orders of the file endlessly, with new IDs."""
     known = orders.load()
     for number in count(1):
         yield replace(known[(number - 1) % len(known)], id=f"order-{number:06}")

@@ -11,23 +11,24 @@ from contextlib import suppress
 RESERVED_MAX = 64
 """A group needs fifteen at most."""
 LOW_PORTS = range(21_000, 31_000)
-"""Below those that the system gives to connections."""
+"""Below the range from which the system assigns ephemeral ports."""
 
 _reserved: deque[int] = deque()
-"""Sockets that keep ports, the oldest first."""
+"""The sockets that reserve ports, oldest first."""
 _untried = deque(LOW_PORTS)
 _untried.rotate(-16 * os.getpid())
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports at which nobody listens, and which the system gives to nobody else meanwhile."""
+    """Return unused ports that the system will not assign to another socket in the meantime."""
     return [_reserve() for _ in range(count)] if sys.platform == "linux" else _low_ports(count)
 
 
 def _reserve() -> int:
-    """Return a port that is kept from connections, and from those who ask for any port.
+    """Reserve a port, so that the system does not assign it as an ephemeral port.
 
-    A bound socket that does not listen does that, and on Linux it is in no listener's way.
+    A socket that is bound but not listening does that. On Linux another socket can still listen
+    there.
     """
     one = socket.socket()
     one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -40,7 +41,7 @@ def _reserve() -> int:
 
 
 def _low_ports(count: int) -> list[int]:
-    """Where none can be kept: each process goes round these, from a beginning of its own."""
+    """Find free ports without reserving them. Each process starts at a different offset."""
     found: list[int] = []
     for _ in LOW_PORTS:
         _untried.rotate(-1)

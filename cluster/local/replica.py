@@ -3,8 +3,8 @@
     python -m cluster.local.replica a --dir DIR --web 127.0.0.1:8000 --listen 127.0.0.1:7101 \
         --group a=127.0.0.1:7001,b=127.0.0.1:7002,c=127.0.0.1:7003
 
-A directory belongs to one process, so there is one worker a replica; a group of three is three
-hosts, or as here, three processes of one host. SIGTERM closes in good order.
+Only one process can open a directory, so each replica has a single worker. SIGTERM shuts the
+replica down cleanly.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ _PR_SET_PDEATHSIG = 1
 
 
 def end_with_parent() -> None:
-    """Whoever started us holds our input open: when they are gone, stop at once."""
-    if sys.platform == "linux":  # Reaches us also while we are stopped.
+    """Exit as soon as the parent does. It holds our standard input open until then."""
+    if sys.platform == "linux":  # This also works while the process is paused.
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     threading.Thread(target=_end_with_input, daemon=True).start()
 
@@ -38,7 +38,7 @@ def _end_with_input() -> None:
 
 
 def serve(opens: OpenEngine = open_engine) -> None:
-    """Serve as the command line says, until told to stop."""
+    """Parse the command line, and serve until the process is stopped."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("name")
     parser.add_argument("--dir", required=True)
@@ -48,7 +48,7 @@ def serve(opens: OpenEngine = open_engine) -> None:
     given = parser.parse_args()
     end_with_parent()
     replicas = dict(member.split("=") for member in given.group.split(","))
-    # Addresses of namespaces are not loopback, yet nobody else is on them.
+    # The namespaces' addresses are not loopback, but they are private, so TLS is not needed.
     cluster = Cluster(given.name, replicas, name="shop", listen=given.listen, plain=True)
     host, port = split_address(given.web)
     app = make_app(given.dir, cluster, opens)

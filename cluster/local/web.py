@@ -19,7 +19,7 @@ class Unreachable(Exception):
 async def ask(
     address: Address, method: str, path: str, body: object = None, *, timeout_s: float = 5.0
 ) -> tuple[int, Any]:
-    """Return status and JSON of an answer. Raises `Unreachable`."""
+    """Send a request, and return the response's status and JSON body. Raises `Unreachable`."""
     content = b"" if body is None else json.dumps(body).encode()
     headers = {
         "Host": address[0],
@@ -43,12 +43,12 @@ async def ask(
 
 
 def _answer_in(received: bytes, http: h11.Connection) -> tuple[int, Any]:
-    # A server writes head and body one after the other, and may be killed in between. The system
-    # closes the connection in good order then: only the announced length tells that a part lacks.
+    # A server may be killed between writing the headers and the body. The kernel then closes the
+    # connection normally, so only Content-Length shows that the response is incomplete.
     http.receive_data(received)
     http.receive_data(b"")
     head, content = http.next_event(), b""
-    assert isinstance(head, h11.Response), "nobody is asked for an interim answer"
+    assert isinstance(head, h11.Response), "the request did not ask for a 1xx response"
     while isinstance(event := http.next_event(), h11.Data):
         content += event.data
     return head.status_code, json.loads(content)

@@ -5,7 +5,7 @@
        v                     worker n, finishes
     its log  --->  proofs
 
-Exit code 0 when every proof holds, 1 when one does not or the demo broke, 130 on Ctrl-C.
+The exit code is 0 if every check passes, 1 if a check or the demo fails, and 130 on Ctrl-C.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from examples.checkout.children import child, kill
 from examples.checkout.screen import Screen
 
 KILL_AT = (0.12, 0.3, 0.5, 0.7, 0.7)
-"""Parts of the orders done. The last comes at once after the restart, while runs still resume."""
+"""The fraction of orders done at each kill. The last kill hits while runs are still resuming."""
 DEADLINE_S = 300.0
 VIOLATIONS_SHOWN = 5
 
@@ -66,14 +66,14 @@ class Demo:
         return self.directory / "payments.jsonl"
 
     async def work(self) -> None:
-        """Run workers until one of them finishes; all but the last are killed."""
+        """Run one worker after the other, and kill all but the last."""
         begun = time.monotonic()
         async with child("payments", str(self.log)) as payments:
             assert payments.stdout is not None
             url = (await payments.stdout.readline()).decode().strip()
             self.screen.say(f"payment service  pid {payments.pid}, {url}")
             for life, part in enumerate((*KILL_AT, None), start=1):
-                await self.live(life, url, part)
+                await self.run_worker(life, url, part)
         shipped = sum(self.progress.shipped.values())
         self.screen.close()
         self.screen.say(
@@ -82,8 +82,8 @@ class Demo:
             f"{time.monotonic() - begun:.1f} s with {len(KILL_AT)} workers killed"
         )
 
-    async def live(self, life: int, url: str, kill_at: float | None) -> None:
-        """One life of a worker, ended by SIGKILL when that part of the orders is done."""
+    async def run_worker(self, life: int, url: str, kill_at: float | None) -> None:
+        """Run one worker, and kill it when the fraction `kill_at` of the orders is done."""
         limit = len(self.orders) * kill_at if kill_at is not None else float("inf")
         joined = 0
         async with child("worker", str(self.directory / "data"), payments=url) as worker:
@@ -91,7 +91,7 @@ class Demo:
             async for line in worker.stdout:
                 event = json.loads(line)
                 joined += event["event"] == "joined"
-                self.notice(life, worker.pid, event)
+                self.on_event(life, worker.pid, event)
                 if self.progress.ended >= limit:
                     kill(worker)
                     resumed = f"; it had resumed {joined}" if life > 1 else ""
@@ -99,10 +99,10 @@ class Demo:
                     self.screen.say(f"worker {life}         SIGKILL with {in_flight}{resumed}")
                     return
             if await worker.wait() != 0:
-                raise DemoBroken(f"worker {life} ended by itself with code {worker.returncode}")
+                raise DemoBroken(f"worker {life} exited unexpectedly with code {worker.returncode}")
 
-    def notice(self, life: int, pid: int, event: dict[str, object]) -> None:
-        """Keep count of what a worker says."""
+    def on_event(self, life: int, pid: int, event: dict[str, object]) -> None:
+        """Update the progress with an event that a worker reported."""
         order = str(event.get("order", ""))
         match event["event"]:
             case "open":
@@ -125,13 +125,13 @@ class Demo:
         self.screen.progress(self.progress.ended, note)
 
     def prove(self) -> bool:
-        """Ask the payment service's log."""
+        """Check the payment service's log and print the results. Return whether all checks pass."""
         calls = proofs.calls_in(self.log.read_text())
         failed = sum(call.status != 200 for call in calls)
         repeated = sum(call.repeat for call in calls)
         self.screen.say(
-            f"\nfrom the payment service's own log: {len(calls):,} calls, {failed} that it failed, "
-            f"{repeated} repeated with a key it knew"
+            f"\nchecking the payment service's log: {len(calls):,} calls, {failed} rejected, "
+            f"{repeated} repeated with a known idempotency key"
         )
         results = proofs.prove(self.orders, calls)
         for proof in results:
@@ -143,17 +143,17 @@ class Demo:
 
 
 def fresh_directory(path: Path, *, ours: bool) -> Path:
-    """An empty directory; only the demo's own leftovers are ever removed."""
+    """Return an empty directory. Its contents are deleted only if it is the demo's own (`ours`)."""
     if ours and path.exists():
         shutil.rmtree(path)
     path.mkdir(parents=True, exist_ok=True)
     if any(path.iterdir()):
-        raise DemoBroken(f"{path} is not empty")
+        raise DemoBroken(f"{path} is not empty; pass an empty or new directory to --dir")
     return path
 
 
 async def run(directory: Path) -> int:
-    # Under `make` or a service manager it is SIGTERM that says stop.
+    # `make` and service managers stop a process with SIGTERM.
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
@@ -161,7 +161,7 @@ async def run(directory: Path) -> int:
     demo = Demo(directory, wanted, Screen(len(wanted)))
     demo.screen.say(
         f"checkout: {len(wanted)} orders from {orders.ORDERS_FILE.name}, in {shown(directory)}; "
-        f"their engine will be killed {len(KILL_AT)} times"
+        f"the engine will be killed {len(KILL_AT)} times"
     )
     try:
         async with asyncio.timeout(DEADLINE_S):
@@ -170,12 +170,12 @@ async def run(directory: Path) -> int:
         demo.screen.close()
     holds = demo.prove()
     demo.screen.say(f"\n{await cost.measure(directory / 'cost')}")
-    demo.screen.say(f"\nlook around: .venv/bin/fusee runs list --dir {shown(directory / 'data')}")
+    demo.screen.say(f"\nlist the runs: .venv/bin/fusee runs list --dir {shown(directory / 'data')}")
     return 0 if holds else 1
 
 
 def shown(path: Path) -> str:
-    """As a person would type it."""
+    """Return a path relative to the working directory, for display."""
     return os.path.relpath(path)
 
 
@@ -187,7 +187,7 @@ def main() -> int:
         directory = given or Path(__file__).with_name("run")
         return asyncio.run(run(fresh_directory(directory, ours=given is None)))
     except (KeyboardInterrupt, asyncio.CancelledError):
-        print("\nstopped; nothing of the demo is left running", file=sys.stderr)
+        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
         return 130
     except TimeoutError:
         print(f"\nthe orders did not finish within {DEADLINE_S:g} s", file=sys.stderr)

@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 
 @asynccontextmanager
 async def child(module: str, *args: str, payments: str = "") -> AsyncGenerator[Process, None]:
-    """Run a module of this package; kill it on the way out."""
+    """Run a module of this package as a child process, and kill it when the block ends."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
@@ -29,9 +29,9 @@ async def child(module: str, *args: str, payments: str = "") -> AsyncGenerator[P
         *args,
         cwd=ROOT,
         env=os.environ | {URL_VARIABLE: payments},
-        stdin=PIPE,  # Kept open: a child whose input ends knows that we are gone.
+        stdin=PIPE,  # Kept open. The child detects our exit by end of file.
         stdout=PIPE,
-        start_new_session=True,  # Ctrl-C is for us; what happens to them we decide.
+        start_new_session=True,  # Ctrl-C reaches only the parent, which stops its children.
     )
     try:
         yield process
@@ -41,6 +41,6 @@ async def child(module: str, *args: str, payments: str = "") -> AsyncGenerator[P
 
 
 def kill(process: Process) -> None:
-    """SIGKILL: no handler, no cleanup, no goodbye."""
+    """Send SIGKILL, which gives the process no chance to clean up."""
     with suppress(ProcessLookupError):
         process.send_signal(signal.SIGKILL)

@@ -22,14 +22,14 @@ STEPS = 2_000
 STEPS_A_TURN = 100
 WRITES_A_TURN = 50
 TIME_S_MAX = 6.0
-"""On a disk that takes milliseconds a write, fewer steps tell as much."""
+"""The time limit. On a slow disk, fewer steps give an equally good median."""
 NOISE_MAX = 4
 
 called_at_ns: list[int] = []
 
 
 async def nothing() -> None:
-    """Notes when it was called: between two calls lies all that a step costs."""
+    """Record the time of the call. The interval between two calls is the cost of one step."""
     called_at_ns.append(time.perf_counter_ns())
 
 
@@ -40,7 +40,7 @@ async def chain(ctx: Context, steps: int) -> None:
 
 
 async def measure(directory: Path) -> str:
-    """Run the chain alone in an engine of its own and say what it saw."""
+    """Run the chain in a separate engine, and return a report of the timings."""
     method = check_disk(directory.parent, writes=WRITES_A_TURN).chosen
     steps_us: list[float] = []
     writes_us: list[float] = []
@@ -66,6 +66,6 @@ async def measure(directory: Path) -> str:
 
 
 def is_noisy(times: list[float]) -> bool:
-    """Whether the times fall into two worlds, which no single number describes."""
+    """Return whether the times vary too much for a single number to describe them."""
     tenths = quantiles(times, n=10)
     return tenths[-1] > NOISE_MAX * tenths[0]

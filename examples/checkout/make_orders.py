@@ -1,4 +1,4 @@
-"""Writes orders.jsonl: `python -m examples.checkout.make_orders`. The same orders every time."""
+"""Write orders.jsonl from a fixed seed: `python -m examples.checkout.make_orders`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The input: one order a line in orders.jsonl, as a shop's export would have it."""
+"""Read the demo's input, orders.jsonl, which has one order on each line."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ORDERS_FILE = Path(__file__).with_name("orders.jsonl")
 
 @dataclass(frozen=True)
 class Order:
-    """What a customer wants."""
+    """One customer's order."""
 
     id: str
     placed_at: str

@@ -24,7 +24,7 @@ class PaymentRefused(NonRetryable):
 
 
 async def call(kind: str, key: str, body: dict[str, str]) -> str:
-    """Ask for a charge and return the service's id for it."""
+    """Request a charge, a capture or a refund, and return the service's ID for it."""
     host, port = _address()
     content = json.dumps(body).encode()
     reader, writer = await asyncio.open_connection(host, port)
@@ -40,12 +40,12 @@ async def call(kind: str, key: str, body: dict[str, str]) -> str:
         writer.close()
     status_line, _, _ = answer.partition(b"\r\n")
     if not status_line:
-        raise PaymentServiceDown("hung up without an answer")
+        raise PaymentServiceDown("the payment service closed the connection without answering")
     return _id_in(int(status_line.split()[1]), answer.partition(b"\r\n\r\n")[2])
 
 
 def call_blocking(kind: str, key: str, body: dict[str, str]) -> str:
-    """The same for code that runs in a thread."""
+    """Like `call`, for synchronous code."""
     with closing(HTTPConnection(*_address(), timeout=TIMEOUT_S)) as connection:
         connection.request("POST", f"/{kind}", json.dumps(body), {"Idempotency-Key": key})
         answer = connection.getresponse()

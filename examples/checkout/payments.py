@@ -1,9 +1,8 @@
 """A payment service in a separate process, whose log the demo checks.
 
-It writes every call to its log, and makes it durable, before it answers. It gives each
-new charge a new random id, so a result that got lost and was asked for again would show.
-It honours idempotency keys: a repeated call gets the first answer. And it fails: some
-calls get 503 before anything happened, some after, and the caller cannot tell which.
+The service flushes every call to its log before it answers. Each new charge gets a random ID, so a
+duplicate charge is visible. A call that repeats an idempotency key gets the first answer. Some
+calls fail with 503, either before or after taking effect, and the caller cannot tell which.
 
     python -m examples.checkout.payments LOG [HOST]     prints its URL; ends when its input ends
 """
@@ -74,7 +73,7 @@ class Service:
     answers: dict[str, tuple[str, str]] = field(default_factory=dict[str, tuple[str, str]])
 
     async def answer(self, kind: str, key: str, content: str) -> tuple[int, dict[str, str]]:
-        """Do what is asked, once a key, and return status and body."""
+        """Execute a call at most once for each key, and return the HTTP status and body."""
         if kind not in PREFIXES or not key:
             return 400, {"error": "call /charge, /capture or /refund, with an Idempotency-Key"}
         luck = self.luck()
@@ -90,7 +89,7 @@ class Service:
         self.answers[key] = (asked, ours)
         await self._note(kind, key, content, 200, id=ours, repeat=known is not None)
         if luck < FAIL_BEFORE + FAIL_AFTER:
-            return 503, {"error": "the answer got lost on its way"}
+            return 503, {"error": "the response was lost"}
         return 200, {"id": ours}
 
     async def _note(self, kind: str, key: str, content: str, status: int, **more: object) -> None:
@@ -99,7 +98,7 @@ class Service:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle one connection: one request, one answer."""
-        # A caller that is killed in mid-call leaves us with half a request, or nobody to answer.
+        # A killed caller leaves an incomplete request or a closed connection.
         with suppress(ConnectionError, asyncio.IncompleteReadError):
             head = (await reader.readuntil(b"\r\n\r\n")).decode()
             request, *lines = head.split("\r\n")
@@ -125,7 +124,7 @@ async def main(path: Path, host: str = "127.0.0.1") -> None:
         server = await asyncio.start_server(Service(CallLog(file)).serve, host, 0)
         port = server.sockets[0].getsockname()[1]
         print(f"http://{host}:{port}", flush=True)
-        # Whoever started us holds our input open; when they are gone, nobody needs us.
+        # The parent holds standard input open, so end of file means that it has exited.
         await asyncio.to_thread(sys.stdin.read)
         server.close()
 

@@ -26,7 +26,7 @@ class Call:
     status: int
     repeat: bool
     id: str = ""
-    """What the service answered: its own name for the charge, the capture or the refund."""
+    """The service's ID for the charge, the capture or the refund."""
 
     @property
     def took_effect(self) -> bool:
@@ -43,7 +43,7 @@ class Proof:
 
 
 def calls_in(log: str) -> list[Call]:
-    """A line without its end is still being written, or never will be: nobody got its answer."""
+    """Parse the log. An incomplete last line is skipped, because its call was never answered."""
     *whole, _ = log.split("\n")
     return read_calls(whole)
 
@@ -75,7 +75,7 @@ def prove(orders: Sequence[str], calls: Sequence[Call]) -> list[Proof]:
 
 
 def unfinished(orders: Sequence[str], calls: Sequence[Call]) -> list[str]:
-    """A finished order was charged, and then either captured or refunded, once."""
+    """Report orders that were not charged and then captured or refunded exactly once."""
     by_order = _grouped(calls, lambda call: call.order)
     found: list[str] = []
     for order in orders:
@@ -86,11 +86,11 @@ def unfinished(orders: Sequence[str], calls: Sequence[Call]) -> list[str]:
         if len(ends) != 1:
             found.append(f"{order} was settled {len(ends)} times: {', '.join(ends) or 'never'}")
     strangers = sorted(by_order.keys() - set(orders))
-    return found + [f"{order} is not one of ours" for order in strangers]
+    return found + [f"{order} was never ordered" for order in strangers]
 
 
 def two_inputs(calls: Sequence[Call]) -> list[str]:
-    """Counts every call that arrived, also those the service failed: it saw their input."""
+    """Report keys that arrived with different inputs. Rejected calls count too."""
     return [
         f"key {key} was called with {' and later with '.join(inputs)}"
         for key, group in _grouped(calls, lambda call: call.key).items()
@@ -99,7 +99,7 @@ def two_inputs(calls: Sequence[Call]) -> list[str]:
 
 
 def charged_twice(calls: Sequence[Call]) -> list[str]:
-    """One key an order is what a service without idempotency keys would rely on, too."""
+    """Report orders that were charged more than once, or under more than one key."""
     found: list[str] = []
     charges = _grouped(calls, lambda call: call.order, lambda call: call.kind == "charge")
     for order, group in charges.items():

@@ -13,7 +13,7 @@ CLEAR_LINE = "\r\x1b[2K"
 
 @dataclass
 class Screen:
-    """Progress out of `total`, and lines that stay."""
+    """Shows the progress towards `total`, below the lines that have been printed."""
 
     total: int
     done: int = 0
@@ -22,12 +22,12 @@ class Screen:
     is_live: bool = sys.stdout.isatty()
 
     def say(self, text: str = "") -> None:
-        """Print a line that stays, above the bar."""
+        """Print a line above the progress bar."""
         print(f"{CLEAR_LINE if self.is_live else ''}{text}", flush=True)
         self._draw()
 
     def progress(self, done: int, note: str) -> None:
-        """Show how far it is: at once on a terminal, now and then in a pipe."""
+        """Show the progress: every update on a terminal, and every tenth of the total in a pipe."""
         self.done, self.note = done, note
         step = done * PLAIN_STEPS // self.total
         if not self.is_live and step > self.last_step:
@@ -36,7 +36,7 @@ class Screen:
         self._draw()
 
     def close(self) -> None:
-        """Leave no bar behind."""
+        """Remove the progress bar."""
         if self.is_live:
             print(CLEAR_LINE, end="", flush=True)
         self.is_live = False

@@ -28,7 +28,7 @@ PRICES = {
 RATES = {"EUR": 1.0, "CHF": 0.94, "GBP": 0.86, "SEK": 11.2, "USD": 1.09}
 
 at_the_service = Retry(8, initial="20ms", max="300ms")
-"""The payment service fails now and then; it knows a repeated call by its key."""
+"""The payment service sometimes fails. Retries are safe because they repeat the key."""
 
 review = Signal[bool]("review")
 
@@ -50,7 +50,7 @@ class Receipt:
     shipped: bool
 
 
-@fusee.step(read_only=True)  # changes nothing outside: need not wait for the disk
+@fusee.step(read_only=True)  # no side effects, so it need not wait for the disk
 async def price(order: Order) -> Quote:
     rate = RATES[order.currency] * random.uniform(0.98, 1.02)
     return Quote(round(PRICES[order.sku] * order.qty * Decimal(rate), 2), order.currency)
@@ -76,7 +76,7 @@ def refund(order: str, charge_id: str) -> str:
 
 @workflow
 async def checkout(ctx: Context, order: Order) -> Receipt:
-    """Charge, give the customer a moment to think, ship if a reviewer agrees."""
+    """Charge the order, wait briefly, then ship it if a reviewer approves or else refund it."""
     quote = await ctx.step(price, order)
     charge_id = await ctx.step(charge, order.id, quote)
     await ctx.sleep("50ms", name="cool-off")

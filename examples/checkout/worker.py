@@ -36,7 +36,7 @@ def say(event: str, **more: object) -> None:
 
 
 def verdict(order: Order) -> bool | None:
-    """What the reviewer says: mostly yes, sometimes no, and sometimes nothing at all."""
+    """Return the simulated review: usually approval, sometimes rejection, sometimes None."""
     mood = zlib.crc32(order.id.encode()) % 10
     return True if mood < 7 else False if mood < 8 else None
 
@@ -46,8 +46,8 @@ async def give_review(run: Run[Receipt], order: Order) -> None:
     if decision is None:
         return
     await asyncio.sleep(random.uniform(0, REVIEW_AFTER_S_MAX))
-    with suppress(WorkflowFinished):  # Nobody waits for a review any more.
-        # Sent again after a crash, with the same id: the run sees it once.
+    with suppress(WorkflowFinished):  # The order has already finished.
+        # After a crash the signal is sent again with the same ID, and the run sees it once.
         await run.signal(review, decision, signal_id=f"review-{order.id}")
 
 
@@ -62,7 +62,8 @@ async def work_on(engine: Engine, order: Order, slots: asyncio.Semaphore) -> Non
             run = engine.get(checkout, order.id)
         try:
             receipt = await run.result()
-        except WorkflowFailed as error:  # The other orders go on; the proofs will tell.
+        # The other orders continue, and the checks report this one.
+        except WorkflowFailed as error:
             say("failed", order=order.id, text=f"{error}: {error.__cause__}")
         else:
             say("done", order=order.id, shipped=receipt.shipped)
@@ -79,7 +80,7 @@ async def main(data: str) -> None:
 
 
 def end_with_parent() -> None:
-    """Whoever started us holds our input open: when they are gone, stop at once."""
+    """Exit as soon as the parent does. It holds our standard input open until then."""
     sys.stdin.read()
     os._exit(1)
 
@@ -88,5 +89,5 @@ if __name__ == "__main__":
     threading.Thread(target=end_with_parent, daemon=True).start()
     try:
         asyncio.run(main(sys.argv[1]))
-    except* FuseeError as errors:  # The same one for each order: one line tells it.
-        sys.exit(f"the engine gave up: {errors.exceptions[0]!r}")
+    except* FuseeError as errors:  # Every order fails with the same error, so print only one.
+        sys.exit(f"the engine stopped: {errors.exceptions[0]!r}")

@@ -18,7 +18,7 @@ def test_a_group_survives_a_few_faults_of_each_kind_that_needs_no_root(tmp_path)
     done = run("cluster.crashtest", "--dir", str(tmp_path), *options)
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "whole again after" in done.stdout
+    assert "healthy again after" in done.stdout
     assert "the slowest of" in done.stdout
     assert done.stdout.count("   ok\n") == 10
 

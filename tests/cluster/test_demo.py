@@ -25,7 +25,7 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stderr == ""
-    assert "its first commit came after" in done.stdout
+    assert "first commit after" in done.stdout
     assert done.stdout.count("   ok\n") == 5
 
 
@@ -33,7 +33,7 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
 def test_a_demo_that_is_killed_leaves_no_process(tmp_path):
     with begin("cluster.local.demo", "--dir", str(tmp_path), *BRIEF) as demo:
         assert demo.stdout is not None
-        while "leads, the others follow" not in demo.stdout.readline():
+        while "is the primary" not in demo.stdout.readline():
             assert demo.poll() is None
         replicas = [os.pidfd_open(pid) for pid in _processes_of(str(tmp_path)) if pid != demo.pid]
         assert len(replicas) >= 3

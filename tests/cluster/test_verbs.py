@@ -19,9 +19,9 @@ from tests.support.aio import in_loop
     [
         ("", "SIGKILL"),
         ("explode a", "SIGKILL"),
-        ("cut a", "cut takes other words than a"),
-        ("kill z", "z is no replica"),
-        ("pause z soon", "soon is no number of milliseconds"),
+        ("cut a", "wrong number of arguments for cut"),
+        ("kill z", "no replica is named z"),
+        ("pause z soon", "soon is not a number of milliseconds"),
     ],
 )
 def test_a_line_that_is_no_verb_is_refused_with_what_would_be(line, text):

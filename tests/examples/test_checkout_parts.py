@@ -86,7 +86,7 @@ def test_an_order_both_captured_and_refunded_is_not_finished_well() -> None:
 def test_an_order_that_nobody_placed_is_seen() -> None:
     doctored = [*GOOD, call("charge", "order-3/1/2", "order-3")]
 
-    assert unfinished(ORDERS, read_calls(doctored)) == ["order-3 is not one of ours"]
+    assert unfinished(ORDERS, read_calls(doctored)) == ["order-3 was never ordered"]
 
 
 def test_the_input_file_holds_a_few_hundred_orders_each_once() -> None:
