@@ -1,1 +1,1 @@
-"""Campaigns of seeds, deliberate bugs and directed scenarios. Not part of the wheel."""
+"""Simulation campaigns, directed scenarios and deliberate bugs. Not part of the wheel."""

@@ -1,11 +1,11 @@
-"""Putting a deliberate bug into the product as it is imported.
+"""Inject a deliberate bug into a module of Fusee while it is imported.
 
-The product has no switches. A bug is a file that names a module and either one fragment of
-its source and what stands there instead, or one function and its replacement. A finder in
-front of all others compiles the changed source; nothing is written, no cache is read.
+Fusee has no test switches. A bug file names a module, and replaces either one fragment of its
+source or one function. An import hook compiles the changed source, without writing files or using
+the bytecode cache.
 
-A fragment must match exactly once, or nobody knows what was changed. So a bug whose place in
-the product has moved is an error that names both files, and never a bug that is not there.
+A fragment must match exactly once. If the code has changed under a bug, the result is an error that
+names both files, never a run without the bug.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class BugDoesNotFit(Exception):
-    """The product has changed under a bug: its place is gone, or is there twice."""
+    """The bug no longer applies: its fragment or function is missing, or appears twice."""
 
 
 def changed_source(bug: Bug, source: str, path: str) -> str:
@@ -46,7 +46,7 @@ def _with_function(bug: Bug, source: str, path: str) -> str:
     found = [node for name, node in _functions(ast.parse(source).body, "") if name == bug.function]
     if len(found) != 1:
         raise BugDoesNotFit(
-            f"{bug.file}: FUNCTION {bug.function} is there {len(found)} times in {path}"
+            f"{bug.file}: FUNCTION {bug.function} is defined {len(found)} times in {path}"
         )
     node = found[0]
     first = min([node.lineno, *(d.lineno for d in node.decorator_list)]) - 1
@@ -69,7 +69,7 @@ def _functions(
 
 
 class _Loader(SourceFileLoader):
-    """Compiles a module with a bug in it, past the cache of compiled files."""
+    """Compiles a module with the bug in it, bypassing the bytecode cache."""
 
     def __init__(self, finder: Finder, path: str) -> None:
         super().__init__(finder.bug.module, path)
@@ -83,7 +83,7 @@ class _Loader(SourceFileLoader):
 
 
 class Finder(MetaPathFinder):
-    """Finds one module before anybody else does."""
+    """An import hook for the one module that the bug changes."""
 
     def __init__(self, bug: Bug) -> None:
         self.bug = bug

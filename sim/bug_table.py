@@ -1,6 +1,6 @@
-"""How fast each deliberate bug is caught: by its scenario in one try, by random seeds in how many.
+"""Measure how each deliberate bug is caught: by its scenario, and after how many random seeds.
 
-A seed counts as a catch only if it is clean without the bug.
+A seed counts as a catch only if it passes without the bug.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ OUTDATED = re.compile(r"\b(?:Attribute|Import|ModuleNotFound|Name|Type|UnboundLo
 
 @dataclass(slots=True)
 class Row:
-    """What is known of one bug."""
+    """The measurements of one bug."""
 
     bug: Bug
     by_scenario: str

@@ -1,4 +1,4 @@
-"""What goes wrong with the clock of a machine, at every level that has machines."""
+"""Clock faults, shared by the full and cluster levels."""
 
 from __future__ import annotations
 

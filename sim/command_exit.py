@@ -1,4 +1,4 @@
-"""How a command ends whose user, or whose reader, has had enough: quietly, as other tools do."""
+"""Exit quietly on Ctrl-C or a closed output pipe, as other command-line tools do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a campaign runs: a level, perhaps with a bug in it, and what is switched off."""
+"""What a campaign runs: a level, an optional bug, and the faults that are turned off."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """What one seed is run with. Everything here can be made smaller when a seed fails."""
+    """The options of one seed. The shrinker can reduce each of them when the seed fails."""
 
     without: tuple[str, ...] = ()
     events_max: int | None = None
@@ -39,7 +39,7 @@ class Ask:
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """What every seed of a campaign shares."""
+    """The settings that all seeds of a campaign share."""
 
     level: str
     bug: str | None = None

@@ -1,7 +1,8 @@
-"""A disk that returns another block's content once, for one block, after some good reads of it.
+"""A device that returns another block's content once, after some good reads of a chosen block.
 
-`SimDevice.misread_after` counts reads and hits whatever is read then; here the block is named.
-So a frame can be read well while the chain is followed, and wrongly when it is to be a witness.
+`SimDevice.misread_after` counts reads and hits whatever is read then. Here the block is named, so a
+frame can be read correctly while recovery follows the chain, and wrongly when it is needed as
+proof.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from fusee.testing.world.device import SimDevice
 
 
 class MisreadDevice(SimDevice):
-    """The device of one process, of which one read may be aimed at."""
+    """A process's device on which one chosen read returns wrong data."""
 
     _aim: tuple[str, int] | None = None
     _good_reads = 0

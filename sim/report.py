@@ -1,4 +1,4 @@
-"""What a campaign says while it runs and when a seed fails."""
+"""A campaign's progress output and failure reports."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def commit() -> str:
 
 
 class Living:
-    """One line that changes on a terminal; a line now and then in a pipe."""
+    """Shows progress: one updating line on a terminal, occasional lines in a pipe."""
 
     def __init__(self, out: TextIO, tally: Tally, workers: int) -> None:
         self._out = out

@@ -1,7 +1,7 @@
-"""Many workers, one campaign: hands out seeds, hears outcomes, notices who dies or hangs.
+"""Run a campaign on worker processes: hand out seeds, collect outcomes, detect crashes and hangs.
 
-A worker that dies or hangs is a finding about the seed it was in; another one takes its place.
-Some seeds are run again by a worker of another hash seed, and must leave the same trace.
+A worker that dies or hangs counts as a failure of its current seed, and is replaced. Some seeds run
+again in a worker with another hash seed, and must produce the same trace.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _decode = msgspec.json.Decoder(SeedOutcome).decode
 
 
 class WorkerFailed(Exception):
-    """A worker could not begin: the level cannot be imported, or the bug does not fit."""
+    """A worker could not start: the level cannot be imported, or the bug does not apply."""
 
 
 class Worker:
-    """One worker process, and the seeds it was handed and has not answered for."""
+    """One worker process and its outstanding seeds."""
 
     def __init__(self, job: Job, hash_seed: str = HASH_SEED, python: str = sys.executable) -> None:
         self.job = job
@@ -146,7 +146,7 @@ class Worker:
 
 
 class Campaign:
-    """Runs the seeds of one job over some workers, to their end or until told to stop."""
+    """Runs the seeds of one job on several workers, until they are done or it is stopped."""
 
     def __init__(
         self,

@@ -1,7 +1,7 @@
-"""Making a failing seed small: fewer kinds of faults, an earlier end, fewer clients.
+"""Shrink a failing seed: fewer kinds of faults, an earlier end, fewer clients.
 
-A seed is not changed by what is switched off but for that: every concern has its own stream
-of random numbers. So what is left of the failure is what it needs.
+Each purpose has its own random stream, so turning one thing off does not change the other draws.
+What remains is what the failure needs.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _FIRST_EVENTS_MAX = 1 << 20
 
 
 class Shrinker:
-    """Tries smaller asks and keeps each that still fails with the same verdict."""
+    """Tries smaller options, and keeps each that still fails with the same verdict."""
 
     def __init__(
         self,

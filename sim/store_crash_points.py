@@ -1,8 +1,8 @@
-"""Where a process may die over run stores that travel, be they in memory or in files.
+"""Crash points during a checkpoint transfer, for run stores in memory and in files.
 
-exported    a chunk was laid down for another replica
-staged      a chunk of another replica was laid down
-removing    a store is about to go: a half-made one, or one that was replaced
+exported    a chunk was written for another replica
+staged      a chunk from another replica was written
+removing    a half-built or replaced store is about to be removed
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class PassesPoints:
-    """Named among the bases before the `Stores` whose points it passes."""
+    """A mixin that adds the crash points. List it before the `Stores` base class."""
 
     _machine: StoreWorld
     given: Chunks

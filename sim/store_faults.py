@@ -1,8 +1,10 @@
-"""A run store on a disk that is full, hangs or fails, at every level that has whole processes.
+"""A run store on a disk that fills up, hangs or fails, for the full and cluster levels.
 
-applied     a transaction is whole, and not committed
-saved       a savepoint is durable, and nobody was told
-building    before each commit of a store that is made of chunks, and behind the last
+Its crash points:
+
+applied     a transaction is complete, but not committed
+saved       a savepoint is durable, but not reported
+building    before each commit of a store that is built from chunks, and after the last
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ STORE_MARKS: Final = ("fault:store-lost", "fault:store-full", "fault:store-error
 
 
 class WatchedStores(StoreDisks):
-    """Tells the process of its machine of all that is written."""
+    """Reports every write of a run store to the machine's current process."""
 
     def __init__(self, machine: StoreWorld) -> None:
         super().__init__()
@@ -142,7 +144,7 @@ class StoreWorld(World):
 
 
 class StoreProcess(Process):
-    """One life on such a machine."""
+    """One process on a machine whose run store has faults."""
 
     world: StoreWorld
 

@@ -1,11 +1,11 @@
-"""A campaign of seeds.
+"""Run a campaign of seeds.
 
     python -m sim.swarm --seeds 0:10000                 these seeds
-    python -m sim.swarm --seeds fresh --minutes 2       others each time; the start is printed
-    python -m sim.swarm --seeds 17:18 --without torn    one seed, with less
+    python -m sim.swarm --seeds fresh --minutes 2       new seeds each time; prints the first
+    python -m sim.swarm --seeds 17:18 --without torn    one seed, without one family of faults
 
-Exit codes: 0 clean; 1 a seed failed, or the campaign reached too little; 2 usage; 130 Ctrl-C,
-after all that is known so far; 141 nobody reads on.
+Exit codes: 0 clean; 1 a seed failed, or the campaign's coverage is too low; 2 usage error; 130
+Ctrl-C, after printing the results so far; 141 the output pipe was closed.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _FRESH_BITS = 40
 
 
 class BadUsage(Exception):
-    """The command line asks for something that is not there."""
+    """The command line is invalid."""
 
 
 def parse_seeds(text: str) -> range:
@@ -67,20 +67,40 @@ def make_parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--seeds", required=True, help="A:B, A, or fresh")
-    add("--level", default="byte", help="byte (default), full, or the name of a module")
-    add("--workload", help="what the seeds do, where the level has a choice")
-    add("--minutes", type=float, help="stop after so long")
+    add(
+        "--level",
+        default="byte",
+        help="a level in sim/levels (default: byte), or the name of a module",
+    )
+    add("--workload", help="the workload, for levels that have several")
+    add("--minutes", type=float, help="stop after this many minutes")
     add("--jobs", type=int, default=os.cpu_count() or 1, help="worker processes; default: cores")
-    add("--bug", metavar="NAME", help="put a deliberate bug in; see python -m sim.bugs --list")
-    add("--without", action="append", default=[], metavar="FAMILY,...", help="without these faults")
+    add("--bug", metavar="NAME", help="inject a deliberate bug; see python -m sim.bugs --list")
+    add(
+        "--without",
+        action="append",
+        default=[],
+        metavar="FAMILY,...",
+        help="turn off these fault families",
+    )
     add("--events", type=int, metavar="N", help="cut each seed short after N events")
     add("--clients", type=int, metavar="N", help="at most N clients")
     add("--failures", type=int, default=1, metavar="N", help="stop after N failing seeds")
     add("--recheck", type=int, default=100, metavar="N", help="run every Nth seed twice; 0: none")
-    add("--recheck-python", default=sys.executable, metavar="PATH", help="with this Python")
-    add("--seed-seconds", type=float, default=60.0, help="a seed that takes longer hangs")
-    add("--no-shrink", action="store_true", help="report a failing seed as it is")
-    add("--json", type=Path, metavar="FILE", help="write a summary here")
+    add(
+        "--recheck-python",
+        default=sys.executable,
+        metavar="PATH",
+        help="the Python that reruns those seeds",
+    )
+    add(
+        "--seed-seconds",
+        type=float,
+        default=60.0,
+        help="report a seed as hung after this many seconds",
+    )
+    add("--no-shrink", action="store_true", help="do not shrink a failing seed")
+    add("--json", type=Path, metavar="FILE", help="write a JSON summary to this file")
     return parser
 
 

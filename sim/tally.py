@@ -1,4 +1,4 @@
-"""What a campaign has done so far: counts, marks, and how much work its seeds did."""
+"""A campaign's totals: counts, coverage marks, and the work that its seeds did."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WORK_SEEDS_MIN = 1_000
 
 
 class Tally:
-    """Merged outcomes. Merging is adding: which worker ran a seed leaves no trace here."""
+    """The sum of seed outcomes. It does not depend on which worker ran which seed."""
 
     def __init__(self) -> None:
         self.seeds = 0

@@ -1,5 +1,5 @@
-"""What cannot be simulated with this Python is neither kept nor broken."""
+"""The error for simulations that this Python cannot run. They neither pass nor fail."""
 
 
 class NotHere(Exception):
-    """The text says what is lacking, and where it is to be had."""
+    """This Python lacks a feature. The message says which, and where to get it."""

@@ -1,4 +1,4 @@
-"""How the run of a seed ended, said in the same words at every level that is only a `run()`."""
+"""Turn the end of a seed into a verdict, for the levels whose seed is a single `run()`."""
 
 from __future__ import annotations
 

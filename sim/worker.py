@@ -1,12 +1,12 @@
-"""One worker process: runs seeds that it is handed on stdin, and tells of each when it ends.
+"""A worker process: reads seed ranges from stdin, and writes each seed's outcome to stdout.
 
     python -m sim.worker --level LEVEL [--bug NAME]
 
     in    {"from": 0, "to": 100, "ask": {"without": [...], "events_max": 50}}
-    out   {"ready": ...}, then one SeedOutcome a line
+    out   {"ready": ...}, then one SeedOutcome per line
 
-A process of its own for each worker, because a bug must be there before anything is imported,
-because a second hash seed needs a second interpreter, and because a seed may hang or die.
+Workers are separate processes because a bug must be injected before Fusee is imported, a second
+hash seed needs a second interpreter, and a seed may hang or crash.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def run_seed(level: Any, seed: int, options: Any) -> Any:
         lines = "".join(format_exception(error)).splitlines()
         text = f"{type(error).__name__}: {error}".rstrip(": ")
         return SeedOutcome(seed, Verdict.CRASHED, (text,), trace=tuple(lines[-60:]))
-    assert outcome.seed == seed, "a level answers for the seed it was asked for"
+    assert outcome.seed == seed, "a level must return the outcome of the requested seed"
     return outcome
 
 

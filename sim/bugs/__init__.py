@@ -1,21 +1,24 @@
-"""Deliberate bugs, one file each: what the checkers must catch, or they check nothing.
+"""Deliberate bugs (mutants), one per file. They prove that the checkers detect real mistakes.
 
-A bug file says
+A bug lives in the folder of the package that it changes, and is named by its file name alone. It
+defines:
 
-    DESCRIPTION     one sentence: what somebody got wrong
-    MODULE          "fusee.engine.turns"
-    FRAGMENT        source that is there exactly once, and
-    INSTEAD         what stands there with the bug
+    DESCRIPTION     the mistake, in one sentence
+    MODULE          the module to change, such as "fusee.engine.turns"
+    FRAGMENT        source text that occurs there exactly once, and
+    INSTEAD         its replacement
       or
     FUNCTION        "f" or "Class.f", and
-    REPLACEMENT     its source with the bug
-    LEVEL           the level of the simulator that reaches the place: "byte", "store", "files", "full", "protocol", "node", "group" or "cluster"
-    SCENARIO        the directed scenario that catches it every time (sim/scenarios)
-    EQUIVALENT      an argument, only if no seed can ever catch it: why it breaks no promise
-    NOTICED         of a bug in a checker only: how a campaign notices it (sim/README.md)
+    REPLACEMENT     the function's source with the bug
+    LEVEL           the simulator level that reaches the code (a module of sim/levels)
+    SCENARIO        the directed scenario that catches the bug every time
+    RULES           optional: ids of the rules in docs/internals that the bug breaks
+    FAILURE         optional: the failure of a replicated log that the bug reproduces
+    EQUIVALENT      only if no random seed can catch the bug: why it breaks no guarantee
+    NOTICED         only for a bug in a checker: how it is detected (sim/README.md)
 
-The files of `checkers` break what watches instead of what is watched. Nothing here imports
-the product, so that a bug can be put in first.
+The bugs in `checkers` break a checker instead of the engine, and their names begin with
+"checkers.". Nothing here imports Fusee, so that a bug can be injected first.
 """
 
 from __future__ import annotations
@@ -47,7 +50,7 @@ class Bug:
 
 
 class UnknownBug(Exception):
-    """There is no such file, or it says too little."""
+    """There is no bug of this name, or its file lacks a required field."""
 
 
 def names(*, checkers: bool = False) -> list[str]:

@@ -1,13 +1,14 @@
-"""The checkers, checked: every deliberate bug must be caught.
+"""Check the checkers: every deliberate bug must be caught.
 
-    python -m sim.bugs                        all: scenario, and median of random seeds
+    python -m sim.bugs                        all bugs, by scenario and by random seeds
     python -m sim.bugs --only NAME --seeds 20000 --starts 5
-    python -m sim.bugs --seeds 0              scenarios only, some seconds
-    python -m sim.bugs --checkers             bugs of the checkers themselves
-    python -m sim.bugs --canary NAME          one bug, random seeds: red unless it is caught
+    python -m sim.bugs --seeds 0              by scenario only
+    python -m sim.bugs --checkers             the bugs in the checkers themselves
+    python -m sim.bugs --canary NAME          one bug, which random seeds must catch
     python -m sim.bugs --list
 
-Exit codes: 0 all caught; 1 one got away; 2 usage; 130 Ctrl-C; 141 nobody reads on.
+Exit codes: 0 all caught; 1 a bug was missed; 2 usage error; 130 Ctrl-C; 141 the output pipe was
+closed.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ CAUGHT, GOT_AWAY, USAGE = 0, 1, 2
 
 
 class BadUsage(Exception):
-    """The command line asks for something that would show nothing."""
+    """The command line asks for a check that would prove nothing."""
 
 
 def check_numbers(given: argparse.Namespace) -> None:
@@ -48,14 +49,19 @@ def make_parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    add("--seeds", type=int, default=2_000, help="random seeds a start; 0: scenarios only")
-    add("--starts", type=int, default=3, help="how many places seeds are taken from")
-    add("--only", action="append", metavar="NAME", help="this bug; may be repeated")
+    add(
+        "--seeds",
+        type=int,
+        default=2_000,
+        help="random seeds to try from each starting point; 0: scenarios only",
+    )
+    add("--starts", type=int, default=3, help="number of starting points for the random seeds")
+    add("--only", action="append", metavar="NAME", help="check only this bug; may be repeated")
     add("--level", help="bugs of this level only")
-    add("--jobs", type=int, default=os.cpu_count() or 1, help="how many at a time")
-    add("--checkers", action="store_true", help="bugs of the checkers")
-    add("--canary", metavar="NAME", help="must be caught by random seeds")
-    add("--list", action="store_true", help="names and descriptions")
+    add("--jobs", type=int, default=os.cpu_count() or 1, help="number of bugs to check in parallel")
+    add("--checkers", action="store_true", help="check the bugs in the checkers themselves")
+    add("--canary", metavar="NAME", help="fail unless random seeds catch this bug")
+    add("--list", action="store_true", help="list the names and descriptions")
     return parser
 
 
@@ -77,7 +83,7 @@ def run_canary(bug: Bug, seeds: int) -> int:
 
     count, said = seeds_to_catch(bug.name, bug.level, 0, seeds)
     if count is None:
-        print(f"canary {bug.name}: {seeds:,} seeds and nobody has noticed: the checkers sleep")
+        print(f"canary {bug.name}: not caught in {seeds:,} seeds; the checkers may be broken")
         return GOT_AWAY
     print(f"canary {bug.name}: caught after {count:,} seeds: {said.splitlines()[0][:120]}")
     return CAUGHT

@@ -1,5 +1,8 @@
-"""What a campaign of the byte level must have reached: every row of the scan's table, every
-refusal, every kind of fault, and a crash at every kind of place."""
+"""The coverage marks that a campaign of the byte level must reach.
+
+They cover every case of the recovery scan, every refusal, every kind of fault, and a crash at every
+kind of point.
+"""
 
 from __future__ import annotations
 

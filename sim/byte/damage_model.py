@@ -1,10 +1,10 @@
-"""Damage to a disk at rest, kept inside what a single disk promises to survive.
+"""Damage a disk between processes, within what a single disk is guaranteed to survive.
 
-What is promised: nothing acknowledged is dropped in silence, and a promise of the superblock
-never goes back. A disk that lies about its last frame, or loses three of four superblocks,
-can break that, and no software could tell. So after each blow the oracle is asked, and what
-reaches beyond the atlas is taken back; but for a few seeds that are about just that, where
-stopping is expected and lying is still forbidden.
+The guarantee is that nothing acknowledged is dropped silently, and that the superblock's promises
+never go back. A disk that loses the write of its last frame, or three of four superblock copies,
+can break this, and no software could detect it. So the oracle is asked after each piece of damage,
+and damage beyond the guarantee is undone. A few seeds keep such damage on purpose: there the log is
+expected to stop, and still must not return wrong data.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def rot(disk: Disk, name: str, offset: int, bit: int) -> None:
 
 
 class Atlas:
-    """Strikes a disk between two processes."""
+    """Damages a disk between two processes."""
 
     def __init__(self, seed: int, plan: Plan, disk: Disk, note: Callable[[str], None]) -> None:
         self.plan = plan

@@ -1,8 +1,8 @@
-"""What people and other builds do to a directory: files gone, mixed, cut short, later.
+"""Faults caused by people and other releases: missing, mixed, truncated or newer files.
 
-Each is done to a copy that is put back afterwards, as somebody restores a backup. All of them
-must be refused: `tamper` returns why the oracle, which knows only damage, could not tell;
-an empty reason means that it can.
+Each is applied to a copy, and the original is put back afterwards, as from a backup. Opening must
+refuse all of them. `tamper` returns the reason for that if the oracle, which knows only about
+damage, cannot find it, and otherwise an empty string.
 """
 
 from __future__ import annotations

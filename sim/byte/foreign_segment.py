@@ -1,4 +1,4 @@
-"""A segment of another directory: sound frames, valid hashes, and none of our business."""
+"""A segment from another directory: its frames and hashes are valid, but it must not be used."""
 
 from __future__ import annotations
 

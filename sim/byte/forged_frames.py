@@ -1,4 +1,4 @@
-"""Frames that were never written: sound in themselves, and wrong in one thing."""
+"""Forged frames: well-formed, but wrong in one field."""
 
 from __future__ import annotations
 

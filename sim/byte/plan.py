@@ -1,4 +1,4 @@
-"""What one seed is about: which faults it knows, how often they come, how big its log is."""
+"""The plan of one seed: its kinds of faults, their frequency, and the size of its log."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _MODERATE: Final = 0.15
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Drawn once for a seed, before anything happens."""
+    """The parameters of a seed, drawn before it starts."""
 
     rates: dict[str, float]
     """Family -> probability at each occasion; families that are off are missing."""

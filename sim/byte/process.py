@@ -1,7 +1,7 @@
-"""What one process does between its opening and its end, action by action.
+"""The actions of one process, from opening the log to its end.
 
-A frame may be in flight while the next segment is made, a promise saved or the log read, as
-in the product, where a writer thread and the owner work side by side.
+A frame may be in flight while the next segment is created, a promise is saved or the log is read.
+The same happens in production, where a writer thread works alongside the log's owner.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def _size_mark(size_bytes: int) -> str:
 
 
 class Worker:
-    """The work of one seed; `begin` starts with each process."""
+    """Performs the actions of one seed. `begin` is called for each new process."""
 
     def __init__(self, seed: int, plan: Plan, world: World) -> None:
         self._plan = plan

@@ -1,4 +1,4 @@
-"""Which row of the product's table refused a directory, told by the words that it promises."""
+"""Classify the refusal to open a directory by the text of its error."""
 
 from __future__ import annotations
 

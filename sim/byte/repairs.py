@@ -1,7 +1,7 @@
-"""Power lost in the repair of a superblock, on a copy of the disk.
+"""Lose power during the repair of a superblock, on a copy of the disk.
 
-By chance that takes bad copies, a crash in one of two calls and a write that leaves garbage, all in
-one opening: less than one seed in three thousand.
+At random, this needs bad copies, a crash in one of two calls and a write that leaves garbage, all
+in one opening. That happens in fewer than one seed in three thousand.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""A frame that was given up comes back from under the one that replaced it, on a copy of the disk.
+"""Bring back a dropped frame in place of the one that overwrote it, on a copy of the disk.
 
-Only while a frame lies right behind it: that is what a scan tells it by (S-18).
+This is done only if another frame follows directly, because the scan needs that frame to detect it
+(S-18).
 """
 
 from __future__ import annotations

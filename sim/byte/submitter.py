@@ -1,4 +1,4 @@
-"""Writes in two halves: handed to the disk at once, ended when the world says so."""
+"""A submitter whose writes start at once and complete when the simulation says so."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""One directory and what the outside world was told of it: the model of the byte level.
+"""The model of the byte level: one directory, and which of its batches were acknowledged.
 
-The model is a list of batches and how many of them were acknowledged; everything else is the
-real log on the simulated disk. Checkers report into `violations`; the first one ends the seed.
+The model is only a list of batches and a count. Everything else is the real log on the simulated
+disk. Checkers report into `violations`, and the first violation ends the seed.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ GARBAGE: Final = 0.2
 
 
 class Broken(Exception):
-    """A checker found a broken promise; the text is the violation."""
+    """A checker found a violation, which the message describes."""
 
 
 class World:
@@ -224,7 +224,7 @@ class World:
         if end.op < max(self.acked_op, expected.dropped_to):
             self.marks.hit("drop:silent" if end.is_certain else "drop:reported")
             if end.is_certain and not (self.plan.is_beyond or self.is_misled()):
-                raise Broken("the atlas let a disk lie about its last frame")
+                raise Broken("the damage model let a disk lose the write of its last frame")
         if end.op > self.acked_op:
             self.marks.hit("recovered:in-flight")
         durable = [frame for frame in self.written.frames if frame.is_done and not end.is_certain]

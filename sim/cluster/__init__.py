@@ -1,1 +1,1 @@
-"""The world of the cluster level: three machines, a network, and the whole product on each."""
+"""The parts of the cluster level: three machines and a network, with all of Fusee on each."""

@@ -1,7 +1,8 @@
-"""Bits that flip on their way, which TCP's checksum does not always see, and who must see them.
+"""Flip bits in packets, as TCP's checksum can miss, and check that receivers detect it.
 
-Whoever reads a damaged packet hangs up at once and counts it. Only what applications say to each
-other is looked at later, by the application: that line must not be there at the end.
+A node that reads a corrupt packet must close the connection at once and count the error. Forwarded
+calls are checked later, by the application's loop, so their connection must be closed by the end of
+the seed.
 """
 
 from __future__ import annotations
@@ -30,14 +31,14 @@ IN_HEADER: Final = 0.3
 
 
 class Flipped(bytes):
-    """A packet with one bit that was not sent."""
+    """A packet with one flipped bit."""
 
     noise: Noise
     place: int
 
 
 class Noise:
-    """Damages packets of one network, and watches who reads them."""
+    """Corrupts packets of one network, and checks how their receivers react."""
 
     def __init__(
         self, random: Random, share: float, hit: Callable[[str], None], blame: Callable[[str], None]

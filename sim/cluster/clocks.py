@@ -1,7 +1,7 @@
-"""The clocks of a group, and how far its time may follow them (TM-2).
+"""The clocks of a group, and the check of how far group time may follow them (TM-2).
 
-Any wall clock may be some seconds off, and that of one machine by any amount. All clocks drift, and
-no monotonic one says what another does.
+Any wall clock may be off by a few seconds, and that of one machine by any amount. All clocks drift,
+and no two monotonic clocks agree.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ UP_NS: Final = 86_400_000_000_000
 
 
 class MachineClock(ProcessClock):
-    """Its monotonic clock is as fast as its wall clock, and is never set."""
+    """A machine's clocks. The monotonic one drifts with the wall clock, but is never set."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)

@@ -1,8 +1,8 @@
-"""What one disk of a member has made durable, by its bytes and not by the word of its replica.
+"""Track what a replica's disk has made durable, from its bytes rather than the replica's claims.
 
-A batch counts once its frame lies there whole; one of a bracket when that is closed (I-1). It goes
-on counting when it rots or is dropped: what was said of it was true. That a log is read back as it
-was left is for the group level to show.
+A batch counts once its whole frame is on the disk, and a batch in a bracket once the bracket is
+closed (I-1). It still counts after it is corrupted or dropped, because the acknowledgement was
+true. The group level checks that a log is read back as it was written.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 
 class Platters:
-    """Implements `fusee.testing.world.device.Watcher`, and a disk for `sim.protocol.checkers`.
+    """A device watcher that also serves as a disk for `sim.protocol.checkers`.
 
-    It says what was so at the last `look`.
+    It shows the state at the last call of `look`.
     """
 
     def __init__(self, disk: Disk) -> None:

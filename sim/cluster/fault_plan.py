@@ -1,4 +1,4 @@
-"""What goes wrong in one seed of the cluster level, and how its machines are furnished."""
+"""The faults and machine settings of one seed of the cluster level."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ TURMOIL: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Weather:
-    """What one seed draws."""
+    """The kinds of faults in one seed, and their frequencies."""
 
     turmoil: tuple[str, ...]
     every_s: float

@@ -1,7 +1,8 @@
-"""Directories that must not act for the group, and the only ones that may be refused.
+"""Check the directories that must not act for the group. Only these may be refused.
 
-M-4, M-7  who is not in the table of an epoch neither votes nor leads in it
-L-5       a copy that others know better than never passes for its member, nor opens once told
+- A replica that is not a member in an epoch neither votes nor is primary in it (M-4, M-7).
+- A directory restored from an older copy is never accepted as its member, and does not open again
+  once the others have detected it (L-5).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A group of whole replicas with everything around it: what a seed and a script have in common."""
+"""A group of complete replicas and its surroundings, shared by random seeds and scenarios."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class WholeGroup:
-    """Three machines, a network, a service, an operator, and who watches them."""
+    """Three machines, a network, a service, an operator and the observer."""
 
     def __init__(
         self,

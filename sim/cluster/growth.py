@@ -1,9 +1,9 @@
-"""A group that begins as one engine alone, with work done and more under way.
+"""A group that starts as a standalone engine with finished and open runs.
 
-    alone ──closes in order──> three replicas wait ──fusee cluster init --from──> a group
+    standalone ──clean close──> three replicas wait ──fusee cluster init --from──> a group
 
-Nothing goes wrong while it is alone: that is for the full level. Everything may from then on, but
-for the loss of a disk before the group has a primary.
+No faults occur while the engine is standalone, which the full level covers. After that any fault
+may occur, except the loss of a disk before the group has a primary.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def draw_growth(
 
 
 class Growth(Watcher):
-    """Watches the first machine while it is alone: what is durable there is decided."""
+    """Observes the first machine while it is standalone, when durable means committed."""
 
     def __init__(self, group: WholeGroup, alone_s: float) -> None:
         """Take back the founding of a group that has not begun."""

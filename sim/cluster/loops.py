@@ -1,7 +1,7 @@
-"""The loops of a simulated machine: an application's, a node's, an operator's.
+"""The event loops of a simulated machine: the application's, the node's and an operator's.
 
-In production each turns in a thread of its own. Here what one tells the other arrives some
-time later, in order; and either may stand still for a while, as a thread does that gets no CPU.
+In production each runs in its own thread. Here, callbacks from one loop to another arrive in order
+after a delay, and a loop may stall for a while, like a thread that gets no CPU.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class ThreadLoop(HostLoop):
-    """The loop of one thread among others. It has sockets, which lead to the other machines."""
+    """The loop of one thread. Its sockets connect to the other simulated machines."""
 
     def __init__(
         self, network: Network, slot: int, *args: Any, delay_us: Callable[[], int], **options: Any
@@ -72,10 +72,11 @@ class ThreadLoop(HostLoop):
 
 
 class NodeLoop(ThreadLoop):
-    """The loop of a node, of which nobody watches the iterations.
+    """A node's loop, whose iterations no checker observes.
 
-    So one follows its timer, or the one before it, within the same event unless something else
-    comes first. A tick would take four events, and ticks are most of what happens in a seed.
+    An iteration therefore runs in the same event as the timer or iteration that caused it, unless
+    another event is due first. Otherwise a tick would take four events, and ticks are most of what
+    happens in a seed.
     """
 
     def call_soon(  # type: ignore[override]

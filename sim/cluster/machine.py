@@ -1,4 +1,4 @@
-"""One machine of the group: its disk, its clock, and the lives of its replica."""
+"""One machine of the group: its disk, its clock, and the processes of its replica."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def founders(count: int) -> tuple[Member, ...]:
 
 
 class Machine(StoreWorld):
-    """A world for one replica, beside those of the others."""
+    """The `World` of one replica. It shares time and trace with the other machines."""
 
     process: ReplicaProcess | None
 

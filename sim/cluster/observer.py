@@ -1,4 +1,4 @@
-"""Who watches a group: what it has decided, who leads it, and whether engines know the same."""
+"""Observe a group: what it commits, which replica is primary, and whether the engines agree."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ COMPARED: Final = 0.002
 
 
 class Witness(Watcher):
-    """Hears of every machine."""
+    """Receives the events of every machine, and runs the checkers."""
 
     def __init__(self, ledger: GroupLedger, random: Random, founders: tuple[Member, ...]) -> None:
         self.decided: list[Batch] = []
@@ -160,7 +160,7 @@ class Witness(Watcher):
         world = process.world
         world.marks.hit("store:given-up")
         if process.is_alive and not world.was_store_hurt:
-            self._ledger.blame(f"replica {world.slot} gives up a run store that nothing has hurt")
+            self._ledger.blame(f"replica {world.slot} discards an undamaged run store")
 
     def are_stores_level(self) -> bool:
         """Whether the engines, which have converged, have sound stores with all that is decided."""

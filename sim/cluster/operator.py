@@ -1,12 +1,12 @@
-"""An operator who has each replica replaced whose disk is lost, while everything else goes wrong.
+"""A simulated operator who replaces each replica whose disk is lost, while other faults continue.
 
     the disk is lost ──> its replica waits, blank ──some time──> fusee cluster replace, until done
 
-A machine that was well when its successor came is left running, or switched off, perhaps for
-good. Else it is started again and again, as by a supervisor that nobody has told.
+A healthy machine that was replaced is left running or switched off, perhaps for good. If it is left
+on, it is restarted again and again, as by a supervisor that was not updated.
 
-The command is the product's, on a machine of its own that is never cut off. It may be given too
-little time, and is run again whatever it has said.
+The operator runs the real command, on a separate machine that is never partitioned. The command may
+get too short a timeout, and is run again whatever it reports.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ OWN_SLOT: Final = 99
 
 
 class Operator:
-    """Looks after one group."""
+    """The operator of one group."""
 
     def __init__(self, random: Random, network: Network, witness: Witness) -> None:
         self._random = random

@@ -1,8 +1,8 @@
-"""What people do to a group while everything else goes wrong.
+"""Operator actions and mistakes, while other faults continue.
 
-replace-well   a member that is well gives its place to a new machine, and may stay around
-set-back       the one bad disk is put back to an earlier copy: it must be barred, and is replaced
-mixed-up       a machine is started on the directory of another member: it must be refused
+replace-well   a healthy member is replaced by a new machine, and may keep running
+set-back       the faulty disk is restored from an older copy: it must be barred, and is replaced
+mixed-up       a machine is started on another member's directory: it must be refused
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ RESTART: Final = 0.03
 
 
 class Mishaps:
-    """Each kind comes once in a storm, if it finds its occasion."""
+    """Performs each kind of action at most once per fault phase, when there is an opportunity."""
 
     def __init__(
         self, random: Random, without: frozenset[str], oftener: float, group: WholeGroup, sick: int

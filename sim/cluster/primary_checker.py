@@ -1,10 +1,10 @@
-"""Who leads, and since when: no view has two primaries, and a deposed one soon stops acting."""
+"""Check that no view has two primaries, and that a deposed primary soon stops acting."""
 
 from __future__ import annotations
 
 
 class Reigns:
-    """Hears of every replica that begins to lead."""
+    """Records each replica that becomes primary, and when."""
 
     def __init__(self) -> None:
         self._leads: dict[int, tuple[int, int]] = {}

@@ -1,7 +1,7 @@
-"""One life of a replica: the process of the full level, with a node below its engine.
+"""One process of a replica: the process of the full level, with a node below its engine.
 
-Everything is the product's: `Engine`, `Seat`, `NodeThread`, `GroupNode`, `GroupLog`, `Peers`,
-`Lines`. The world brings the loops that stand for the two threads, the sockets and the disk.
+The engine, commit log, node, log and transports are the real code. The simulator provides the loops
+that replace the two threads, the sockets and the disk.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
 
 
 class Overheard:
-    """Implements `fusee.node.transport.Transport`: the witness hears what a node says."""
+    """A `fusee.node.transport.Transport` that shows every sent message to the observer."""
 
     def __init__(self, process: ReplicaProcess, transport: Transport) -> None:
         self.meet = transport.meet
@@ -71,7 +71,7 @@ class Overheard:
 
 
 class SimNode(NodeThread):
-    """The product's node, on a loop that the world turns instead of a thread."""
+    """The real node, on a simulated loop instead of a thread."""
 
     _node_class = CheckedNode
     _loop: ThreadLoop
@@ -126,7 +126,7 @@ class SimNode(NodeThread):
 
 
 class ReplicaProcess(StoreProcess):
-    """One life of one replica."""
+    """One process of one replica."""
 
     world: Machine
     node: SimNode

@@ -1,11 +1,11 @@
-"""What replicas say and what they call decided, held against their disks.
+"""Check the replicas' messages and commits against their disks.
 
-F-2 all are founded with one table
-L-1 no disk comes back in the name of one that is lost
-J5  what is decided is on the disks of a quorum of its epoch
-J3  epochs, views and commits never go back
+F-2 all replicas are founded with the same member table
+L-1 no disk comes back under the identity of a lost one
+J5  a committed batch is on the disks of a quorum of its epoch
+J3  epochs, views and commit positions never go back
 
-What holds of one message is asked of `sim/protocol/checkers.py`: J4, J7, J13, M-2, N-7, N-8.
+`sim/protocol/checkers.py` checks the rules for single messages: J4, J7, J13, M-2, N-7, N-8.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 
 class Speaker(NamedTuple):
-    """A member, as far as the checkers of the protocol ask for it."""
+    """The view of a replica that the protocol's checkers need."""
 
     slot: int
     disk: Platters
@@ -41,7 +41,7 @@ class Speaker(NamedTuple):
 
 
 class Promises:
-    """Hears every message, and of every batch that is decided."""
+    """Checks every message and every committed batch."""
 
     def __init__(
         self,

@@ -1,6 +1,6 @@
-"""Runs go when their time is over, at a mark of the log: none sooner, and none stays (RS-9).
+"""Check that runs are deleted at the first retention mark after they expire, not sooner (RS-9).
 
-Told by the records alone. `folded.py` asks the product's own fold, and would share its mistakes.
+This check uses only the records. `store_checker.py` uses the real fold, and would share its bugs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the steps of all replicas call, and what it thinks of who calls."""
+"""The external service that the steps of all replicas call. It checks which replica is calling."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class GroupLedger(Ledger):
-    """The ledger of a group: a step may be called by a primary that does not know of its end."""
+    """The ledger of a group, where a deposed primary may call a step before it learns of that."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -46,7 +46,7 @@ class GroupLedger(Ledger):
     ) -> None:
         """A step with effects was called: by whom?"""
         process = self.caller
-        assert process is not None, "somebody calls"
+        assert process is not None, "a replica is calling"
         if process.world.is_alone:
             super().on_input(key, attempt, given)
             return

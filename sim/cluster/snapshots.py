@@ -1,7 +1,7 @@
-"""A copy of all that a machine has on its disk, and whether others could tell it from the disk.
+"""Snapshots of a machine's disk, and whether the other replicas could detect their restoration.
 
-Nobody can notice what nobody knows (docs/cluster.md). So a copy is put back only where every other
-disk remembers more of its member, as in `sim/protocol/restored_disk.py`.
+A restored disk can be detected only if others remember more than it holds (docs/cluster.md). So a
+snapshot is restored only in that case, as in `sim/protocol/restored_disk.py`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Snapshot:
-    """Taken while the replica runs: no write that is on its way is in it."""
+    """A copy of the disk of a running replica, without its writes in flight."""
 
     def __init__(self, machine: Machine) -> None:
         superblock = _superblock_of(machine)

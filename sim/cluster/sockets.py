@@ -1,12 +1,12 @@
-"""The network between the nodes: TCP as a process sees it, over links that are cut and mended.
+"""The network between the nodes: TCP as a process sees it, over links that are cut and restored.
 
-    bytes arrive in order, some time later      nothing is lost while a connection lives
-    a cut link holds them back                  until it is mended, or the connection breaks
-    a process that dies hangs up                or its machine is gone, and says nothing
+    bytes arrive in order, after a delay        nothing is lost while a connection lasts
+    a cut link holds them back                  until it is restored, or the connection breaks
+    a crashed process closes its connections    unless its machine is gone, which is silent
     a bit may flip                              `sim/cluster/bit_flips.py`
 
-Links are cut in one direction or both. A connection over which nothing passes breaks after the
-time that the product asks of its sockets.
+Links are cut in one direction or both. A connection that carries nothing breaks after the timeout
+that Fusee sets on its sockets.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def _slot_at(host: str) -> int:
 
 
 class Listener:
-    """What a node listens at: asyncio's server, as far as it is asked for."""
+    """A listening socket. Implements the parts of asyncio's server that Fusee uses."""
 
     def __init__(self, network: Network, host: str, loop: ThreadLoop, make: Any) -> None:
         self.host = host
@@ -115,7 +115,7 @@ class Network:
         await self._pass(slot, to, loop)
         listener = self.listeners.get(to)
         if listener is None or listener.host != host:
-            raise ConnectionRefusedError(f"nobody listens at {host}")
+            raise ConnectionRefusedError(f"nothing listens at {host}")
         here, there = End(self, slot, to, loop), End(self, to, slot, listener.loop)
         here.other, there.other = there, here
         listener.loop.call_soon(there.begin, listener.make)
@@ -169,7 +169,7 @@ class Network:
 
 
 class End:
-    """One side of a connection: asyncio's transport, as far as it is asked for."""
+    """One side of a connection. Implements the parts of asyncio's transport that Fusee uses."""
 
     def __init__(self, network: Network, slot: int, to: int, loop: ThreadLoop) -> None:
         self.slot = slot

@@ -1,9 +1,9 @@
-"""Sync steps that compute: while one runs, the node's thread of its process gets no time.
+"""CPU-bound sync steps: while one runs, the node's thread in its process gets no time.
 
-This fault belongs to the application, so it does not end with the others. A step that starves one
-primary starves every primary that calls it, and only the product can end that: by back-off, or by
-keeping the outcome (LD-6 to LD-8). The liveness check counts the calls of such a step once
-nothing else goes wrong.
+This fault belongs to the application, so it does not stop with the others. A step that starves one
+primary starves every primary that calls it, and only Fusee can end that, by back-off or by keeping
+the outcome (LD-6 to LD-8). The liveness check counts the calls of such a step after the other
+faults have stopped.
 """
 
 from __future__ import annotations

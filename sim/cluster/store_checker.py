@@ -1,7 +1,7 @@
-"""A run store is what the decided log makes of an empty one, however it came to be (RS-4).
+"""Check that a run store equals an empty store with the committed log applied (RS-4).
 
-Replicas compare their stores themselves, and replace the odd one (C-18). So a mistake in one of
-them would heal, and one in all of them pass, unless somebody outside folds the log once more.
+Replicas compare their stores and replace the one that differs (C-18). Without this independent
+check, a bug in one store would be repaired silently, and a bug in all of them would pass.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class Folded:
-    """Stores that were built in one transaction, by their last op."""
+    """Reference stores, each built in one transaction, cached by their last op."""
 
     def __init__(self, decided: Sequence[Batch]) -> None:
         """`decided` grows."""

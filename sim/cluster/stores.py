@@ -1,8 +1,8 @@
-"""The run stores of one machine, and the points at which its process may die over them.
+"""The run stores of one machine, and the crash points in their operations.
 
-Beside those of `sim.store_faults` and `sim.store_crash_points`:
+In addition to those of `sim.store_faults` and `sim.store_crash_points`:
 
-flipping    before, in and behind each write of a log that has such a store in hand
+flipping    before, during and after each log write while a received store is being installed
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ STORE_POINTS: Final = {
 
 
 class MortalChunks(ChunkMemory):
-    """Chunks that nobody flushes."""
+    """Checkpoint chunks that are never flushed, so a crash may lose them."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__()
@@ -37,7 +37,7 @@ class MortalChunks(ChunkMemory):
 
 
 class MortalStores(PassesPoints, WatchedStores):
-    """The stores of a replica, and the chunks that it gives and takes."""
+    """A replica's stores, and the checkpoint chunks that it sends and receives."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)

@@ -1,7 +1,8 @@
-"""A machine is suspended, or moved to another host, and wakes in a group that has gone on.
+"""Suspend a machine, as in a live migration, and resume it after the group has moved on.
 
-What is in danger is a step that a primary is about to start on its old right to act (GN-4). That is
-so for microseconds, which chance would not hit: so a primary waits for such a moment, for a while.
+The risk is a step that a primary starts on an expired right to act (GN-4). That window lasts
+microseconds and would not be hit at random, so the suspension of a primary waits a while for such a
+moment.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ WAITS_US: Final = 300_000
 
 
 class Suspension:
-    """One that is to come over the machine of a process."""
+    """A pending suspension of one process's machine."""
 
     def __init__(self, process: ReplicaProcess, time_us: int) -> None:
         self._process = process

@@ -1,4 +1,4 @@
-"""Faults that come at their own time: machines die together, links are cut, threads stand still."""
+"""Faults that occur at random times: simultaneous crashes, partitions and stalled threads."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Turmoil:
-    """Strikes while it rages."""
+    """Injects timed faults during the fault phase."""
 
     def __init__(self, random: Random, weather: Weather, group: WholeGroup) -> None:
         self._random = random

@@ -1,8 +1,7 @@
 """The time of a process whose machine may be suspended.
 
-Its loops, threads and writes go by CLOCK_MONOTONIC, which stands still meanwhile. The wall clock
-goes on, and so does CLOCK_BOOTTIME, which is the product's monotonic time
-(`fusee/io/host/clock.py`).
+Its loops, threads and writes use CLOCK_MONOTONIC, which stops during a suspension. The wall clock
+continues, and so does CLOCK_BOOTTIME, which is Fusee's monotonic time (`fusee/io/host/clock.py`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The product's files of run stores, with connections that go through the VFS."""
+"""The real run store files, opened through the simulator's VFS."""
 
 from __future__ import annotations
 

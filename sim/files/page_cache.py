@@ -1,4 +1,4 @@
-"""One file under a page cache: what is durable of it, and what a power cut may leave."""
+"""A model of one file under a page cache: its durable content, and what a power cut may leave."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SECTOR_BYTES: Final = 512
 
 
 class Loss(NamedTuple):
-    """How much of what was not flushed gets lost, in no order."""
+    """How much of the unflushed data is lost. Writes are lost in any order."""
 
     writes: float
     """The share of writes, sizes and names."""
@@ -34,7 +34,7 @@ class _Change(NamedTuple):
 
 
 class CachedFile(NamedTuple):
-    """Never changes, so that any moment can be kept."""
+    """A file's state. It is immutable, so any moment can be kept."""
 
     durable: bytes = b""
     dirty: tuple[_Change, ...] = ()

@@ -1,8 +1,9 @@
-"""The run stores of a whole process in real files: it may die at each write and flush of SQLite.
+"""Run stores in real files for a whole process, which may crash at any write or flush of SQLite.
 
-The workload `files` of the full and cluster levels has these in place of `StoreDisks`. A death is
-a kill, which leaves the page cache, or a power cut, which tears and loses what was not flushed.
-While the disk is bad any operation may fail, on any thread and while the engine opens or closes.
+The workload `files` of the full and cluster levels uses these instead of `StoreDisks`. A crash is
+either a kill, which keeps the page cache, or a power cut, which tears and loses unflushed writes.
+While the disk is faulty any operation may fail, on any thread, also while the engine opens or
+closes.
 """
 
 from __future__ import annotations
@@ -47,10 +48,10 @@ def file_chances(seed: int, without: frozenset[str], *, is_on_files: bool) -> di
 
 
 class VolumeStores(PassesPoints, VfsStores):
-    """Implements `fusee.store.stores.Stores` for one process after the other.
+    """Implements `fusee.store.stores.Stores` for successive processes.
 
-    Each has a directory of its own, which stays until the next one begins: what a process does
-    while it falls apart reaches no other.
+    Each process has its own directory, which stays until the next process starts. So nothing that a
+    process does during its teardown reaches another.
     """
 
     def __init__(self, machine: StoreWorld) -> None:
@@ -143,7 +144,7 @@ class _Place(VfsPlace):
 
 
 class _Mortal(Connection):
-    """SQLite finishes a statement in which the process has died. Nobody gets further."""
+    """A connection that stops its caller if the process crashed while SQLite ran a statement."""
 
     volume: Volume
     before: Callable[[str], None]

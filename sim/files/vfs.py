@@ -1,7 +1,7 @@
-"""Stands between SQLite and its files: a VFS that is the usual one, but asks a `Disk` first.
+"""An SQLite VFS that wraps the default one, and asks a `Disk` before each file operation.
 
-Locks, shared memory and names stay SQLite's own. Nothing is really flushed: what is durable is the
-disk's to know. The layouts are those of sqlite3.h, which SQLite promises to keep.
+Locks, shared memory and names are left to SQLite. Nothing is really flushed: the `Disk` models what
+is durable. The structure layouts are those of sqlite3.h, which SQLite keeps stable.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class _Methods(ctypes.Structure):
 
 
 class Disk(Protocol):
-    """Is told before each operation, and returns `OK` or the code that it fails with."""
+    """Is called before each file operation, and returns `OK` or an error code."""
 
     def read(self, path: Path) -> int:
         """A file is about to be read."""
@@ -87,7 +87,7 @@ class _File(NamedTuple):
 
 
 class _Shim:
-    """Lives as long as the process: SQLite keeps pointers into it."""
+    """The registered VFS. It lives as long as the process, because SQLite points into it."""
 
     def __init__(self) -> None:
         try:

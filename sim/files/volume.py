@@ -1,13 +1,13 @@
-"""A directory whose files are real, and whose page cache and disk are a model beside them.
+"""A directory of real files, with a model of their page cache and disk.
 
-    a write     is in the file at once, and durable behind a flush of that file
-    a flush     that fails is not tried again: some writes are lost, and the next one succeeds.
-                The cache may go on to show them (ext4, XFS), or not (Btrfs; any, short of memory)
-    a name      that is new is durable with its file; one that was removed may come back until
-                the next file is made and flushed
+    a write     is in the file at once, and durable after a flush of that file
+    a flush     that fails is not retried: some writes are lost, and the next flush succeeds.
+                The cache may still show them (ext4, XFS) or not (Btrfs, or memory pressure)
+    a name      that is new becomes durable with its file; a removed one may come back until
+                the next file is created and flushed
 
-What SQLite does not write, such as chunks, is never flushed. A process ends by `halt`, at any
-operation: what it does from then on is done to a directory that nobody looks at again.
+Files that SQLite does not write, such as chunks, are never flushed. `halt` ends a process at any
+operation. Its later writes go to a directory that is never read again.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ OPERATIONS: Final = tuple(_CODES)
 
 
 class Remains(NamedTuple):
-    """What the next process finds."""
+    """The files that the next process finds."""
 
     seen: dict[str, bytes]
     files: dict[str, CachedFile]

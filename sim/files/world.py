@@ -1,7 +1,7 @@
-"""The real files of a replica's run stores, their keeper and their shelf, on a `Volume`.
+"""A replica's real run store files, batch applier and checkpoint transfer, on a `Volume`.
 
-The log and the superblock are a model: `base_op` and `store_op` change at once and for good. How
-they do on a disk is the matter of the byte level.
+The log and the superblock are modelled: `base_op` and `store_op` change atomically and durably. The
+byte level tests their real implementation.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class FileWorld(KeptStore):
             super().open()
         with closing(self.disk.connect()) as connection:
             if connection.execute("PRAGMA journal_mode").fetchall() != [("wal",)]:
-                raise Broken("the store has no WAL: whoever reads it holds up its transactions")
+                raise Broken("the store has no WAL, so readers would block its transactions")
 
     def close(self) -> None:
         """Let the process close its store and end."""

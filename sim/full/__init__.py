@@ -1,1 +1,1 @@
-"""The parts of the full level: its weather, what its steps call, and who watches."""
+"""The parts of the full level: its fault plan, the service that steps call, and the observer."""

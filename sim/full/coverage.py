@@ -1,4 +1,4 @@
-"""What the runs of a seed have gone through, as its disk tells it: marks of a campaign."""
+"""Coverage marks for what the runs of a seed went through, derived from the durable records."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Deaths that are spread over a seed.
+"""Spread crashes over the whole length of a seed.
 
-A plain `RandomPlan` spends them at once: an opening alone passes thirty points, so most seeds
-would crash an empty directory a dozen times, and then do their work in peace.
+A plain `RandomPlan` uses them up at once. An opening alone passes thirty points, so most seeds
+would crash an empty directory a dozen times and then work without faults.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ OPENING_WRITES: Final = 8
 
 @dataclass
 class SpreadPlan(RandomPlan):
-    """Leaves most lives alone for a share of the seed's writes."""
+    """A fault plan that lets most processes do a share of the seed's writes before crashing."""
 
     writes: int = 160
     """About how many a seed makes."""

@@ -1,4 +1,4 @@
-"""What goes wrong in one seed of the full level, and how its world is furnished."""
+"""The faults and machine settings of one seed of the full level."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ FAMILIES: Final = (
 
 @dataclass(slots=True)
 class Weather:
-    """What one seed draws: which faults there are, and how often."""
+    """The kinds of faults in one seed, and their frequencies."""
 
     chances: dict[str, float] = field(default_factory=dict[str, float])
     flush_fail: float = 0.0

@@ -1,4 +1,4 @@
-"""Who watches the lives of a seed: keeps what is durable, and asks the checkers."""
+"""Observe the processes of a seed: track the durable records, and run the checkers."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def is_settled(process: Process) -> bool:
 
 
 class Witness(Watcher):
-    """Keeps the ledger's facts, and asks the checkers that look into the process."""
+    """Keeps the ledger's facts current, and runs the checkers that inspect the process."""
 
     def __init__(
         self, ledger: Ledger, service: LoggingService, weather: Weather, random: Random

@@ -1,4 +1,4 @@
-"""What the steps of all lives call: outside of the process, with a memory of its own."""
+"""The external service that steps call. It keeps its own state and survives every process."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class LoggingService:
-    """Answers differently each time, and forgets nothing."""
+    """Records every call, and gives a different reply each time."""
 
     def __init__(self, ledger: Ledger, closes: Callable[[], bool]) -> None:
         self.calls = 0

@@ -1,8 +1,8 @@
-"""What goes wrong with the run store of an engine that is alone, and what its operator does.
+"""Run store faults of a standalone engine, and the operator's response to them.
 
-full, or it hangs    passes by itself, sometimes only when new work has had to wait (RS-10)
-a write fails        that process writes it no more, and is restarted some time later
-it is lost           built anew; or opening is refused (RS-6), and it is brought back
+the disk is full or hangs    ends by itself, sometimes only after new work had to wait (RS-10)
+a write fails                the process stops writing the store, and is restarted later
+the store is lost            it is rebuilt; or opening is refused (RS-6), and it is restored
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ NOTICED: Final = 0.4
 
 
 class StoreTrouble:
-    """Hurts the store of one machine, and knows which refusals that is a cause for."""
+    """Injects faults into one machine's store, and knows which refusals they justify."""
 
     def __init__(self, world: StoreWorld, random: Random, count: int) -> None:
         """`count` is how often its disk has a fault under a running process; with 0 it is sound."""
@@ -104,7 +104,7 @@ class StoreTrouble:
         filing = process.engine.life.filing if process.has_opened else None
         failure = filing.store.failure if filing is not None else None
         if isinstance(failure, RunStoreDamaged) and not process.has_store_failed:
-            return [f"a run store that nothing has hurt is given up: {failure}"]
+            return [f"an undamaged run store was discarded: {failure}"]
         return []
 
     def mends(self, refusal: BaseException) -> bool:

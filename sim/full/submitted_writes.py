@@ -1,4 +1,4 @@
-"""What the lives of a seed have handed to their disk, for the recoverability oracle."""
+"""Record the writes that the processes of a seed submit, for the recovery oracle."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 class Handed(Written):
-    """Learns from the first frame of a life where its recovery took the chain to end.
+    """Infers where recovery ended the log from the first frame that each process writes.
 
-    A process may die in its opening, before anybody could ask it.
+    A process may crash while it opens, before it could be asked.
     """
 
     def __init__(self) -> None:

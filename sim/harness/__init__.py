@@ -1,1 +1,11 @@
-"""Harnesses that scenarios and tests use to script faults against the real code."""
+"""Harnesses with which scenarios and tests script faults against the real code.
+
+engine           an application on a standalone engine (with apps, script, script_device)
+roles            engines whose primary changes, without replicas (engine_group, engine_rpc)
+standalone_log   the log of a standalone engine
+replica_log      the log of one replica
+store            a run store; store_files has it in real files
+protocol         a group of replicas; checkpoint, reconfig, repair, pause and upgrade extend it
+node             the same with the real node
+cluster          three complete replicas; unreadable_batch extends it
+"""

@@ -1,6 +1,6 @@
-"""What a scenario's application is made of: a service that its steps call, and its clients.
+"""The external service and the client of a scenario's application.
 
-Both live outside of the engine, and enter what they see in the ledger.
+Both live outside the engine, and record what they see in the ledger.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Call:
 
 
 class Service:
-    """Answers differently each time, and forgets nothing."""
+    """Records every call, and gives a different reply each time."""
 
     def __init__(self, ledger: Ledger) -> None:
         self.calls: list[Call] = []
@@ -56,7 +56,7 @@ class Service:
 
 
 class Client:
-    """Repeats every call with its identity, as one does that lost its connection."""
+    """Retries every call with the same ID, like a client that lost its connection."""
 
     def __init__(self, play: EngineHarness, engine: Engine, ledger: Ledger) -> None:
         self.engine = engine
@@ -80,14 +80,14 @@ class Client:
     def die(self) -> None:
         """Let the process die here, between two writes."""
         process = self._play.world.process
-        assert process is not None, "whoever calls lives"
+        assert process is not None, "the calling process is alive"
         process.die()
         raise PowerLost
 
     def close(self) -> None:
         """Let the process end in order, soon."""
         process = self._play.world.process
-        assert process is not None, "whoever calls lives"
+        assert process is not None, "the calling process is alive"
         process.close()
 
     def block(self, time_s: float) -> None:

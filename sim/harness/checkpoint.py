@@ -1,9 +1,9 @@
-"""A play in which run stores make checkpoints, and logs are let go of.
+"""A harness in which run stores make checkpoints and logs are trimmed.
 
-    play.mark(leader, 3)             three batches and a mark; every run store comes to it
-    play.let_go(leader)              marks until the logs of all who are there begin later
+    play.mark(leader, 3)             three batches and a mark; every run store applies them
+    play.let_go(leader)              add marks until all running members have trimmed their logs
 
-Members keep nothing in memory that is decided: who is late asks the disks.
+Members keep no committed batches in memory, so a lagging member is served from the disks.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ MARKS_MAX = 8
 
 
 class CheckpointHarness(ProtocolHarness):
-    """Three members whose stores go on as fast as the script lets them."""
+    """Three members whose stores advance when the scenario lets them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -38,7 +38,7 @@ class CheckpointHarness(ProtocolHarness):
             self.mark(slot)
             if self.base_op(slot) > base_op:
                 return self.base_op(slot)
-        raise ScenarioFailed(f"member {slot} lets go of nothing")
+        raise ScenarioFailed(f"member {slot} does not trim its log")
 
     def lose_a_batch(self, leader: int) -> int:
         """Let a member die, and lose a batch that the others have let go of; return who."""

@@ -1,4 +1,4 @@
-"""A play over three whole replicas: real engines, nodes and logs; the faults are the script's.
+"""A harness of three complete replicas, with real engines, nodes and logs, and scripted faults.
 
     async def story() -> None:
         primary = await play.lead()
@@ -7,8 +7,8 @@
         await play.ended("a")
     play.tell(story())
 
-Programs are those of the cluster level (`sim/workloads`), and so are the checkers: `check` lets
-everything come to its end, and compares all replicas.
+The programs (`sim/workloads`) and checkers are those of the cluster level. `check` lets all work
+finish, and then compares the replicas.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class ClusterHarness:
             if primary is not None and self.group.witness.has_converged():
                 return primary
             await self.sleep(STEP_S)
-        raise ScenarioFailed(f"nobody leads: {self.group.describe()}")
+        raise ScenarioFailed(f"no primary was elected: {self.group.describe()}")
 
     async def until(self, holds: Callable[[], bool], otherwise: str) -> None:
         """Wait for a moment, and go on before another replica can have heard of it."""
@@ -115,4 +115,4 @@ class ClusterHarness:
             if self.group.is_over():
                 return
             await self.sleep(STEP_S)
-        raise ScenarioFailed(f"not everything ends: {self.group.describe()}")
+        raise ScenarioFailed(f"some work does not finish: {self.group.describe()}")

@@ -1,13 +1,13 @@
-"""A play: one application, its disk, and the lives that the script gives it.
+"""A harness of one application and its disk, with scripted crashes.
 
     play.app(Checkout())
     play.at(record="Scheduled").crash("landed")
-    play.live()         dies there
-    play.finish()       a life without faults: everything ends, nothing was broken
+    play.live()         run a process, which crashes at that write
+    play.finish()       run a process without faults: all work must finish
 
-It is played in the world of the full level, in virtual time. What leaves the engine goes
-through `Client`, which enters it in a ledger: it must rest on durable records at that moment,
-and every later disk must still have them.
+It uses the world of the full level, in virtual time. `Client` records every output of the engine in
+a ledger. The records that an output depends on must be durable at that moment, and on every later
+disk.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _FAST_NS, _SLOW_NS = 80_000, 3_000_000
 
 
 class App(Protocol):
-    """An application: its workflows, and what its clients do in each life."""
+    """An application: its workflows, and what its clients do in each process."""
 
     def workflows(self, service: Service) -> Iterable[Workflow[Any, Any]]:
         """Return the workflows; their steps call the service."""
@@ -60,7 +60,7 @@ class App(Protocol):
 
 
 class EngineHarness(Watcher):
-    """The lives of one application."""
+    """Runs one application in successive processes."""
 
     def __init__(self) -> None:
         self.ledger = Ledger()
@@ -138,7 +138,7 @@ class EngineHarness(Watcher):
     def finish(self) -> None:
         """Live without faults to the end, where nothing may be left over."""
         if not self.live():
-            self.ledger.blame("without faults the clients do not come to their end")
+            self.ledger.blame("the clients do not finish, even without faults")
         facts = self._facts()
         if facts is not None:
             self.ledger.check(facts)
@@ -147,7 +147,7 @@ class EngineHarness(Watcher):
         """Raise `ScenarioFailed` unless every promise held and every moment came."""
         self.world.abandon()
         for bug in self.world.bugs:
-            self.ledger.blame(f"our own code raised {bug!r}")
+            self.ledger.blame(f"unexpected exception: {bug!r}")
         if self.ledger.violations:
             raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
         missed = [str(moment) for moment in self._moments if not moment.has_come]

@@ -1,13 +1,13 @@
-"""A group whose log is a list: engines that follow, lead and lose the lead when the test says so.
+"""A group whose log is a list, so that a test decides which engine is primary.
 
     group = Group(pace=random_pace)
     async with group.joined(workflows) as one, group.joined(workflows) as two:
         group.elect(one)
         ...
-        group.elect(two, surviving=3)     of what `one` had not committed, the oldest three survive
+        group.elect(two, surviving=3)     the oldest three uncommitted groups of `one` survive
 
-Everything above the log is the product: the engine, its pump, its steps, its roles. Below it are
-the real tickets and batches, and no replica: what a view change keeps is the test's choice.
+Everything above the log is the real code: engine, pump, steps and role changes. Tickets and batches
+are real too, but there is no replica, so the test chooses what a view change keeps.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def at_once() -> bool:
 
 
 class Seat:
-    """One engine's place in the group: implements `GroupLog`, and what the pump asks for."""
+    """One engine's commit log in the group, with the node methods that the pump calls."""
 
     is_instant = False
     format_level = NEWEST_LEVEL
@@ -117,7 +117,7 @@ class Seat:
         return self.append_together([(shard, group)])
 
     def append_together(self, groups: Sequence[tuple[ShardId, bytes]]) -> Ticket:
-        assert self._group.primary is self, "only who leads appends"
+        assert self._group.primary is self, "only the primary appends"
         ticket = self.tickets.append_together(groups)
         self.undecided.append((ticket, list(groups)))
         self.on_append()
@@ -229,7 +229,7 @@ class Seat:
 
 
 class Group:
-    """The decided log, and who leads."""
+    """The committed log and the current primary."""
 
     def __init__(self, pace: Callable[[], bool] = at_once, *, has_stores: bool = False) -> None:
         self.pace, self.has_stores = pace, has_stores

@@ -1,4 +1,4 @@
-"""What carries calls between the engines of `role_group`."""
+"""The transport for forwarded calls between the engines of `engine_group`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class InMemoryRpc:
-    """Implements `CallTransport` for one member: what it says is heard in a later callback."""
+    """Implements `CallTransport` for one member. Messages arrive in a later callback."""
 
     def __init__(self, group: Group, slot: int) -> None:
         self.sent = 0

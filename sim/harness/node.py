@@ -1,7 +1,7 @@
-"""A play over a group whose members are driven by the product's node, with an engine above each.
+"""A harness of a group that is driven by the real node, with a minimal engine on each member.
 
-Steps are those of `ProtocolHarness`. `lead_as_engine` waits until an engine takes calls, not only a
-replica leads.
+It has the methods of `ProtocolHarness`. `lead_as_engine` waits until the primary's engine accepts
+calls, which is later than its election.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class NodeHarness(ProtocolHarness):
-    """Three nodes in virtual time that only passes when the script says so."""
+    """Three nodes, in virtual time that advances only when the scenario says so."""
 
     member_class: type[Member] = NodeMember
     members: list[NodeMember]  # type: ignore[assignment]
@@ -29,7 +29,7 @@ class NodeHarness(ProtocolHarness):
             slot = self.leader()
             if slot is not None and slot != other_than and self.members[slot].leads:
                 return slot
-        raise ScenarioFailed("nobody leads")
+        raise ScenarioFailed("no primary was elected")
 
     def check(self) -> None:
         """Mend everything; the group and its engines must come together."""

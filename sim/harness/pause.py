@@ -1,8 +1,8 @@
-"""`ProtocolHarness` with primaries that pause, connections, and a back-off that decays fast.
+"""A `ProtocolHarness` with pausing primaries, connections, and a back-off that decays fast.
 
-play.back_off()                  a primary pauses, is deposed and returns; gives its successor
-play.pause(slot, 300)            a member stands still for 300 ms, then goes on
-play.survives(slot, 300)         whether a primary still leads its view after such a pause
+play.back_off()                  a primary pauses, is deposed and returns; returns its successor
+play.pause(slot, 300)            a member stalls for 300 ms, then continues
+play.survives(slot, 300)         whether a primary keeps its view after such a pause
 """
 
 from __future__ import annotations

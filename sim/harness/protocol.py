@@ -1,15 +1,15 @@
-"""A play over one group: real replicas, and every message and write in the script's hands.
+"""A harness of real replicas, in which the scenario controls every message and write.
 
-    play.lead()                      time passes until somebody leads; returns its slot
-    play.order(slot)                 a batch is ordered; nothing moves yet
-    play.settle()                    messages arrive and writes end, until nothing is under way
-    play.cut(0, 1)                   nothing comes through between two members
-    play.freeze(2)                   writes of a member do not end
-    play.crash(1, lands=True)        power is lost; what was being written landed, or did not
+    play.lead()                      advance time until there is a primary; returns its slot
+    play.order(slot)                 the primary orders a batch; nothing is delivered yet
+    play.settle()                    deliver messages and complete writes until none is pending
+    play.cut(0, 1)                   cut the link between two members
+    play.freeze(2)                   a member's writes do not complete
+    play.crash(1, lands=True)        power fails; `lands` says whether pending writes landed
     play.start(1)
 
-Each step is checked by the checkers of the protocol level; `check` ends the play with peace:
-everything comes together, or the play has failed.
+The protocol level's checkers run after each action. `check` ends the scenario: it stops the faults,
+and fails unless the group converges.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _ROUNDS_MAX: Final = 20_000
 
 
 class ProtocolHarness:
-    """Three members in virtual time that only passes when the script says so."""
+    """Three members, in virtual time that advances only when the scenario says so."""
 
     members_count = 3
     member_class: type[Member] = Member
@@ -96,7 +96,7 @@ class ProtocolHarness:
 
     def at(self, when_ns: int, call: Callable[..., None], *values: Any) -> None:
         """Nobody is paused here."""
-        raise AssertionError("a play has no pauses")
+        raise AssertionError("a scenario has no random pauses")
 
     def later(self, delay_ns: int, call: Callable[..., None], *values: Any) -> None:
         """Keep what is under way on a disk; ticks come from the script."""
@@ -175,7 +175,7 @@ class ProtocolHarness:
                     self.members[to].hear(number, message)
             elif not (writes and self._end_a_write()):
                 return
-        raise ScenarioFailed("the group never comes to rest")
+        raise ScenarioFailed("the group never becomes idle")
 
     def _end_a_write(self) -> bool:
         for place, (member, call, life, duty) in enumerate(self._writes):
@@ -214,7 +214,7 @@ class ProtocolHarness:
             slot = self.leader()
             if slot is not None and slot != other_than:
                 return slot
-        raise ScenarioFailed("nobody leads")
+        raise ScenarioFailed("no primary was elected")
 
     def order(self, slot: int, count: int = 1) -> None:
         """Let a primary order batches; whether they get anywhere is the script's to say."""
@@ -293,7 +293,7 @@ class ProtocolHarness:
             if self._is_together():
                 self.checkers.at_the_end(self.current())
                 return
-        raise ScenarioFailed(f"the group does not come together: {self._describe()}")
+        raise ScenarioFailed(f"the group does not converge: {self._describe()}")
 
     def _is_together(self) -> bool:
         decided = len(self.checkers.decided) - 1
@@ -312,7 +312,7 @@ class ProtocolHarness:
 
 
 class RealLogHarness(ProtocolHarness):
-    """The same with the real log of every member."""
+    """A `ProtocolHarness` in which every member has the real log."""
 
     def make_disk(self, slot: int) -> LoggedDisk:
         """Return a disk with a log."""

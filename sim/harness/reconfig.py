@@ -1,10 +1,10 @@
-"""A play in which members are replaced and added: `ProtocolHarness`, and an operator's hands.
+"""A `ProtocolHarness` in which members are replaced and added.
 
     new = play.blank(2)              an empty directory waits for slot 2
-    play.ask(leader, new)            the primary is asked for it as a member
-    play.turn(leader)                time passes until the next epoch has begun there
+    play.ask(leader, new)            ask the primary to make it a member
+    play.turn(leader)                advance time until that member is in the next epoch
 
-Members are named by their directory: who takes over a slot has a new number.
+Members are numbered by directory, so a replacement in the same slot has a new number.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class ReconfigHarness(ProtocolHarness):
-    """At the end only the members of the newest table have to come together."""
+    """Adds membership changes. At the end, only the newest table's members must converge."""
 
     @property
     def table(self) -> MemberTable:
@@ -96,6 +96,6 @@ class ReconfigHarness(ProtocolHarness):
 
 
 class SingleReplicaHarness(ReconfigHarness):
-    """Begins with a group of one."""
+    """Starts with a group of one."""
 
     members_count = 1

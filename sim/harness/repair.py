@@ -1,9 +1,9 @@
-"""A play in which the real logs of members are damaged while they are down.
+"""A harness in which the real logs of members are damaged while the members are down.
 
-    play.garble(slot, 2, 3)          the blocks from batch 2 to batch 3 hold garbage
-    play.remove_segments(slot)       all that is left is the superblock
+    play.garble(slot, 2, 3)          fill the blocks of batches 2 to 3 with garbage
+    play.remove_segments(slot)       leave only the superblock
 
-Every opening is checked: it guesses, denies and loses nothing (`sim.protocol.repairable_disk`).
+Every opening is checked by the rules of `sim.protocol.repairable_disk`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class RepairHarness(CheckpointHarness):
-    """Three members with real logs, who keep nothing in memory that is decided."""
+    """Three members with real logs, which keep no committed batches in memory."""
 
     def make_disk(self, slot: int) -> RepairableDisk:
         """Return a disk with a log."""

@@ -1,12 +1,12 @@
-"""A play over the log of one member: duties as a replica owes them, crashes, damage.
+"""A harness of one replica's log: the operations that a replica requests, crashes and damage.
 
-    play.write(3)                         three batches, durable
-    play.install(view, base, count)       another log behind an op, as a new view brings it
-    play.jump(view, op, count)            a checkpoint of others, and the log behind it
-    play.keep(op)                         the own store is so far, and the log may begin there
-    play.crash()                          the process ends and opens the log again
+    play.write(3)                         write three batches durably
+    play.install(view, base, count)       replace the log after an op, as a new view does
+    play.jump(view, op, count)            install another replica's checkpoint and the log after it
+    play.keep(op)                         the store has reached `op`, so the log may be trimmed
+    play.crash()                          the process ends, and a new one opens the log
 
-The modelled disk stands beside the real one, and every opening compares them.
+Every opening compares the real log with the disk model.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 
 class ReplicaLogHarness:
-    """Slot 1 of a group of three. What is written is not decided until `decided_op` says so."""
+    """Slot 1 of a group of three. Written batches are committed only up to `decided_op`."""
 
     def __init__(self) -> None:
         self.disk = LoggedDisk(1, 3, 1_000, Random(0), upkeep=0.0)

@@ -1,12 +1,12 @@
-"""A play over the engines of one group: who leads, and what survives when somebody else does.
+"""A harness of a group's engines, which checks what survives a change of primary.
 
     play.app(Orders())
-    play.depose(nth=17, surviving=2)     right after the 17th append; of what is undecided then,
-                                         two groups survive, and another engine finishes
+    play.depose(nth=17, surviving=2)     depose the primary after its 17th append; two uncommitted
+                                         groups survive, and another engine finishes the work
     play.everywhere(surviving=0)         the same at every append of the application
 
-Right after it has lost the lead, and again when it has caught up, an engine is compared with one
-that is made of the committed log alone. What leaves an engine goes through `Client`.
+A deposed engine is compared with one that is rebuilt from the committed log, once right away and
+again when it has caught up. `Client` records every output of an engine.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ FINISH_S = 10.0
 
 
 class RoleHarness:
-    """Plays an application in groups of two engines, a new one for each deposition."""
+    """Runs an application in groups of two engines, with a new group for each failover."""
 
     def __init__(self) -> None:
         self.compared = 0
@@ -66,7 +66,7 @@ class RoleHarness:
         try:
             return asyncio.run(self._depose(nth, surviving, seed, comes_back))
         except TimeoutError as error:
-            raise ScenarioFailed(f"deposed at append {nth}: nobody comes to an end") from error
+            raise ScenarioFailed(f"deposed at append {nth}: the clients do not finish") from error
 
     def turmoil(self, seed: int) -> None:
         """Let the lead go to and fro at random moments, and the clients call both engines."""
@@ -83,7 +83,7 @@ class RoleHarness:
                     await self.turn()
                 group.depose(random.randrange(6))
                 for seat in seats:
-                    self.compare(seat, "nobody leads")
+                    self.compare(seat, "there is no primary")
                 group.elect(random.choice(seats))
             await driving
             await self._check_end(*seats)

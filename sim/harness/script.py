@@ -1,12 +1,12 @@
-"""The words of a scenario: a moment, and what happens then.
+"""The script of a scenario: a moment, and the fault that occurs at it.
 
     play.at(record="AttemptFailed").crash("landed")
     play.at(record="Scheduled", position=3, of="anna/1").crash("told")
     play.at(makes="segment-", nth=2).crash("lost")
     play.at(call=9).fail()
 
-A moment is named by what is being written, not by a count of calls, wherever that can be: a
-count moves with every change of the product, and the scenario would watch an empty place.
+Where possible, name a moment by what is being written rather than by a count of calls. Counts shift
+when the code changes, and the scenario would then test the wrong moment.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Written:
 
 @dataclass(slots=True)
 class Moment:
-    """A call of the disk by which something happens, once."""
+    """A disk call at which a fault occurs, once."""
 
     call: int = 0
     record: str = ""

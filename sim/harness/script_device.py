@@ -1,4 +1,4 @@
-"""The disk of a scenario: it knows what is written to it, and does what the script says then."""
+"""The device of a scenario. It decodes each write, and injects the scripted faults."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class ScriptDevice(ProcessDevice):
         self._check_doom()
         moment = self._comes(file, [], is_whole=True)
         if moment is not None:
-            assert (moment.deed, moment.fate) == ("crash", "lost"), "a name appears, or does not"
+            assert (moment.deed, moment.fate) == ("crash", "lost"), "a create or rename is atomic"
             self._die()
 
     # ------------------------------------------------------------ fate

@@ -1,13 +1,12 @@
-"""A play over one log on a disk of 512-byte units: boots, frames, torn ends, damage.
+"""A harness of one log on a disk of 512-byte units: boots, frames, torn writes and damage.
 
     play.open()
-    play.append()                 acknowledged
-    play.tear(0, 2)               power is lost in the next write; only these units landed
+    play.append()                 an acknowledged batch
+    play.tear(0, 2)               power fails in the next write, and only these units land
     play.append()
-    play.open()                   judged by the oracle, whatever it says
+    play.open()                   the oracle checks the result
 
-Every opening is compared with what the oracle says of the platters, and with what was told
-to whoever appended.
+Every opening is compared with the oracle's forecast and with the acknowledged batches.
 """
 
 from __future__ import annotations
@@ -104,7 +103,7 @@ class StandaloneLogHarness:
         head = booted.base.op + count
         lost = self._acknowledged - head
         if lost > 0 and end.is_certain:
-            self.violations.append(f"{lost} acknowledged batches are lost without a word")
+            self.violations.append(f"{lost} acknowledged batches are lost silently")
         if lost > 1:
             self.violations.append(f"opened, though {lost} acknowledged batches are lost")
         if booted.boot_count <= self._boot_count or booted.view < self._view:

@@ -1,4 +1,4 @@
-"""A play over a run store that lives through crashes, beside a log that forgets what it has."""
+"""A harness of a run store that survives crashes, fed from a log that is trimmed behind it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ STATEMENTS = 12
 
 
 class StoreHarness(StoreWorld):
-    """`check`, which every play ends with, compares all answers with what is true."""
+    """Scripts one store. The final `check` compares all its answers with the model."""
 
     def catch_up(self) -> None:
         """Commit what was added, and let the store apply it. No savepoint yet."""

@@ -1,4 +1,4 @@
-"""A play over the files of a run store, with each operation of SQLite in the script's hands."""
+"""A harness of a run store's files, in which the scenario controls each SQLite operation."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ENDS = (NOTHING, EVERYTHING, Loss(0.3, 0.05, 0.5))
 
 
 class StoreFileHarness(FileWorld):
-    """`check`, which every play ends with, compares all answers with what is true."""
+    """Scripts one store in files. The final `check` compares all its answers with the model."""
 
     def __init__(self) -> None:
         super().__init__()

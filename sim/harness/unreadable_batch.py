@@ -1,7 +1,7 @@
-"""A play in which a replica comes back that cannot read a batch which all others have let go of.
+"""A harness in which a replica restarts with a corrupt batch that all others have trimmed.
 
 hurt = await play.hurt(primary)
-hurt.begin()                     only the store of another replica has what it lacks
+hurt.begin()                     only another replica's store has the missing data
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ SMALL = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=32 * KIB)
 
 
 class UnreadableBatchHarness(ClusterHarness):
-    """Three replicas whose logs are soon let go of."""
+    """Three replicas that trim their logs early."""
 
     settings = (Settings(restart_us_max=50_000, sizes=SMALL),) * 3
 

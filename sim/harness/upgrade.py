@@ -1,8 +1,8 @@
-"""A play in which a group at format level 1 is upgraded: `ReconfigHarness` with connections.
+"""A `ReconfigHarness` with connections, in which a group at format level 1 is upgraded.
 
-play.install(slot, 1)            a member restarts on a release that reads level 1
-play.finalize(leader)            the primary is asked for the newest level
-play.levels(0, 1, 2)             the levels that members are at
+play.install(slot, 1)            restart a member on a release that reads level 1
+play.finalize(leader)            ask the primary for the newest level
+play.levels(0, 1, 2)             the format levels of these members
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from sim.harness.reconfig import ReconfigHarness
 
 
 class UpgradeHarness(ReconfigHarness):
-    """All members begin on the newest release, connected."""
+    """All members start on the newest release, and are connected."""
 
     def __init__(self) -> None:
         super().__init__()

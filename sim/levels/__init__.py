@@ -1,14 +1,14 @@
-"""The levels of the simulator: what a seed runs, from bytes on a disk to whole applications.
+"""The simulator's levels. A level defines what a seed runs, from the log alone to whole clusters.
 
-A level is a module here with
+A level is a module in this package that defines:
 
     NAME        "byte"
     run_seed    (seed, options) -> SeedOutcome
-    Options     a frozen dataclass; the runner fills those of OPTION_NAMES that it has
-    FAMILIES    names of the fault families that `without` may switch off
-    MARKS       names that a campaign of MARKS_SEEDS_MIN seeds must have reached
-    WORK        counter -> floor of its median over a campaign; 0 only measures; may be missing
-    WORKLOADS   names that `workload` may have; may be missing
+    Options     a frozen dataclass; the runner sets its fields that are in OPTION_NAMES
+    FAMILIES    the names of the fault families that `without` can turn off
+    MARKS       the coverage marks that a campaign of MARKS_SEEDS_MIN seeds must reach
+    WORK        optional: counter -> minimum of its median over a campaign; 0 only reports it
+    WORKLOADS   optional: the allowed values of `workload`
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ OPTION_NAMES = ("without", "events_max", "clients_max", "workload")
 
 
 class Level(Protocol):
-    """One level, as the runner uses it."""
+    """The interface of a level module."""
 
     NAME: str
     FAMILIES: Iterable[str]

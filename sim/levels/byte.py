@@ -1,10 +1,10 @@
-"""The byte level: the real log, scan and superblock on a disk of 512-byte units.
+"""The byte level: the real log, recovery scan and superblock on a disk of 512-byte units.
 
-A seed is a directory that lives through some processes. Each opens the log, works, and ends
-by a crash at any point, a failed write or a close; between two of them the disk is damaged.
-Every opening is compared with what the oracle forecast, and every few actions a copy of the
-disk is recovered as if power had gone just then. At last the faults end: what can be healed
-is healed, and then the directory must open, take batches and keep them.
+In each seed, several processes use one directory in turn. Each opens the log, works, and ends with
+a crash at any point, a failed write or a close. The disk is damaged between processes. Every
+opening is compared with the oracle's forecast, and every few actions a copy of the disk is
+recovered as if power had just failed. Finally the faults stop and reversible damage is undone. The
+directory must then open, accept batches and keep them.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _STEP_US_MEAN: Final = 400
 
 @dataclass(frozen=True)
 class Options:
-    """What a command line can switch off."""
+    """The parts of a seed that the command line can turn off."""
 
     without: frozenset[str] = frozenset()
     events_max: int = EVENTS_MAX
@@ -67,7 +67,7 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
 
 
 class Run:
-    """One seed from its first opening to its last. Another world is for checking the checkers."""
+    """One seed, from its first opening to its last. Tests of the checkers pass another world."""
 
     def __init__(self, seed: int, options: Options, world: type[World] = World) -> None:
         self.plan = draw_plan(seed, options.without)

@@ -1,9 +1,9 @@
-"""The cluster level: a group of three, each with the whole product, and clients on every replica.
+"""The cluster level: three complete replicas, with clients that call any of them.
 
-Nothing below or above the engine is modelled: workflows, engine, seat, node, replica, log and the
-peers' connections are the product's. The world has their disks, sockets, threads and clocks. First
-everything goes wrong that the seed draws; then nothing does, and within that peace every run must
-end, every caller be answered, all replicas know the same, and their view stay.
+Workflows, engine, node, replica, log and peer connections are all the real code. Only disks,
+sockets, threads and clocks are simulated. A seed first injects faults and then stops them. After
+that every run must end, every caller must get a reply, all replicas must agree, and the view must
+stay stable.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ TRACEBACK_LINES: Final = 30
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What a campaign may take away from a seed."""
+    """The parts of a seed that a campaign can turn off."""
 
     without: frozenset[str] = frozenset()
     events_max: int = EVENTS_MAX
@@ -90,7 +90,7 @@ class Options:
 
 
 class Callers:
-    """The group as its clients see it: any replica takes a call."""
+    """The clients' access to the group: any replica accepts a call."""
 
     def __init__(self, machines: list[Machine], ledger: GroupLedger, seed: int) -> None:
         self.is_peace = False
@@ -118,7 +118,9 @@ class Callers:
                 self.unknown[type(error).__name__] += 1
                 is_known = False
                 if is_peace and not machine.is_retired:
-                    self._ledger.blame(f"a call was given up, and nothing was wrong: {error!r}")
+                    self._ledger.blame(
+                        f"a call was given up although there was no fault: {error!r}"
+                    )
             else:
                 seen(process, value, error)
 
@@ -134,7 +136,7 @@ class Callers:
 
 
 class Seed:
-    """One seed of this level, from its weather to its verdict."""
+    """One seed of this level, from drawing its faults to its verdict."""
 
     def __init__(self, seed: int, options: Options) -> None:
         self.seed = seed
@@ -229,7 +231,7 @@ class Seed:
         waited_s, calm = 0.0, Calm()
         while not self.group.has_settled(calm):
             if waited_s > HEALED_S:
-                raise Stuck(f"{HEALED_S:g} s after the last fault there is more to do")
+                raise Stuck(f"work remains {HEALED_S:g} s after the last fault")
             await self.world.sleep(POLL_S)
             waited_s += POLL_S
 

@@ -1,11 +1,12 @@
-"""The files level: the run store on real files, and faults below SQLite.
+"""The files level: the run store on real files, with faults injected below SQLite.
 
-A seed is a store that lives through some processes, gives checkpoints and takes others. At any
-read, write, flush, truncation or removal of SQLite the process is killed, the power cut, or the
-operation fails; the disk is full for a while. A power cut tears and loses what was not flushed.
+In each seed, several processes use one store in turn, and export and install checkpoints. At any
+read, write, flush, truncation or removal by SQLite, the process may be killed, power may fail, or
+the operation may fail. The disk may be full for a while. A power cut tears and loses unflushed
+writes.
 
-The other levels take SQLite's promises for granted. This one sees whether it is asked for them.
-A seed is the same only with the same SQLite.
+The other levels assume SQLite's guarantees. This one checks that Fusee uses SQLite in a way that
+earns them. A seed is reproducible only with the same SQLite version.
 """
 
 from __future__ import annotations
@@ -104,7 +105,7 @@ class _Run(StoreSeed):
         if self.world.give():
             self.marks.hit("checkpoint:given")
         elif not self._has_failed:
-            raise Broken("a sound disk gives no checkpoint")
+            raise Broken("exporting a checkpoint failed on a healthy disk")
 
     def _take(self) -> None:
         world = self.world
@@ -112,7 +113,7 @@ class _Run(StoreSeed):
             if world.take():
                 self.marks.hit("checkpoint:taken")
             elif world.is_alive and not self._has_failed:
-                raise Broken("a sound disk takes no checkpoint")
+                raise Broken("installing a checkpoint failed on a healthy disk")
         except (sqlite3.Error, Broken):
             if not self._is_excused:
                 raise

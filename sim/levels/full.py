@@ -1,8 +1,8 @@
-"""The full level: SDK, engine, journal, log and drivers, with random workflows on top.
+"""The full level: SDK, engine, journal, log and drivers, running random workflows.
 
-Only what lies around the engine is the simulator's: device, time, chance, threads. A seed has
-two phases. First everything goes wrong that its plan draws; then there is peace, and within
-it every run must end, every caller must be answered, and every promise must have been kept.
+Only the device, time, randomness and threads are simulated. A seed first injects the faults of its
+plan and then stops them. After that every run must end and every caller must get a reply, and no
+guarantee may have been broken.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ CLOSES_IN_A_CALL: Final = 0.01
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What a campaign may take away from a seed."""
+    """The parts of a seed that a campaign can turn off."""
 
     without: frozenset[str] = frozenset()
     events_max: int = EVENTS_MAX
@@ -72,7 +72,7 @@ class Options:
 
 
 class Seed:
-    """One seed of this level, from its weather to its verdict."""
+    """One seed of this level, from drawing its faults to its verdict."""
 
     def __init__(self, seed: int, options: Options) -> None:
         self.seed = seed

@@ -1,8 +1,8 @@
-"""The group level: the protocol level with the real log of every member, down to its bytes.
+"""The group level: the protocol level, with the real log of every replica down to its bytes.
 
-Power is lost inside any call of a duty or an opening; the damage is done to 512-byte units.
-Beside every log stands the disk that the protocol level models, and the two must agree.
-In one seed of four, outages damage the logs of several members anywhere, and they repair them.
+Power may fail inside any disk call of a log operation or an opening, and damage hits 512-byte
+units. Each log is paired with the protocol level's disk model, and the two must agree. In one seed
+of four, outages damage the logs of several replicas anywhere, and the replicas must repair them.
 """
 
 from __future__ import annotations

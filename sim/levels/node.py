@@ -1,7 +1,7 @@
-"""The node level: the protocol level with the product's driver, and an engine above each member.
+"""The node level: the protocol level with the real node, and a minimal engine on each replica.
 
-Faults are those of the protocol level. An application is slow to hear of its node, and hears of
-everything in order; when the faults have ended, all engines know the same.
+The faults are those of the protocol level. The node's notifications reach the application late, but
+in order. After the faults have stopped, all engines must agree.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ MARKS: Final = (
 
 
 class NodeWorld(World):
-    """A world whose members are driven by the product."""
+    """A world whose replicas are driven by the real node."""
 
     members: list[NodeMember]  # type: ignore[assignment]
     current: Callable[[], list[NodeMember]]  # type: ignore[assignment]

@@ -1,9 +1,10 @@
-"""The protocol level: groups of three and five real replicas on modelled disks and network.
+"""The protocol level: groups of three and five real replicas, on modelled disks and network.
 
-Members crash alone and together, are cut off, pause, forget what was being written, lose
-one copy of a batch; messages are lost, doubled, late and out of order. At last the faults
-end, and then the group must come together with everything that it ever acknowledged. In one
-seed of twenty the damage is more than it promises to outlive: then it may stop, and must not lie.
+Replicas crash alone and together, are partitioned, pause, lose writes in flight, and lose one copy
+of a batch. Messages are lost, duplicated, delayed and reordered. Finally the faults stop, and the
+group must converge with everything that it ever acknowledged. In one seed of twenty the damage
+exceeds what a group guarantees to survive. The group may then stop, but must not give wrong
+results.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ MARKS: Final = (
 
 @dataclass(frozen=True)
 class Options:
-    """What a command line can switch off."""
+    """The parts of a seed that the command line can turn off."""
 
     without: frozenset[str] = frozenset()
 

@@ -1,9 +1,9 @@
-"""The store level: the real fold, database and keeper over a log that forgets what they have.
+"""The store level: the real run store, fed from a log that is trimmed to its last savepoint.
 
-A seed is a store that lives through some processes. Each is fed with random runs, and ends by a
-crash between any two statements, or in order; now and then the disk is full for a while. A crash
-leaves the last savepoint or any later commit. Whenever the store has caught up, all its answers
-are compared with what is true, and its content with that of a store that was built in one go.
+In each seed, several processes use one store in turn. Each applies random runs, and ends with a
+clean close or a crash between any two statements. Sometimes the disk is full for a while. A crash
+leaves the last savepoint or any later commit. Whenever the store has caught up, its answers are
+compared with a reference model, and its content with a store that was built in one transaction.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Batches that rot while their member is down, or up: then it is to find them by itself (H-5)."""
+"""Corrupt batches on replicas that are down or running. A running one must find them (H-5)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MET_NS: Final = 10_000_000
 
 
 class Decay:
-    """Damages one copy of a batch at most: of each op only the member whose turn it is."""
+    """Corrupts at most one copy of each batch: each op is assigned to one member."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

@@ -1,9 +1,9 @@
-"""Everything that a replica keeps has its bound, and what it needs no more goes (J15).
+"""Check that everything a replica keeps is bounded, and is freed when no longer needed (J15).
 
-a batch is ordered     within the window (N-7), and not too far ahead of the own disk (N-8)
-more is decided        memory lets go of all but the newest batches
-a tick                 few batches wait for the one before, and one write of a kind for the disk
-the end                nothing waits any more, and each log is let go of (C-4)
+a batch is ordered     it is within the window (N-7), and not too far ahead of the disk (N-8)
+more is committed      memory keeps only the newest batches
+a tick                 few batches are out of order, and one write of each kind is in flight
+the end                nothing is pending, and each log is trimmed (C-4)
 """
 
 from __future__ import annotations

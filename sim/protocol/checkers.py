@@ -1,11 +1,15 @@
-"""What must hold of a group, whatever happens: the invariants of docs/internals/replication.md.
+"""Check the invariants of docs/internals/replication.md, which must hold under any faults.
 
-J1 one batch is decided per op     J3 promises never go back        J7 an ack tells the truth
-J2 what was acknowledged stays     J4 one primary, one batch a view
-J11 an answer knows of everything that was acknowledged before its question
-J13 the group time of a batch is never behind that of the batch before it
-What compares the disks of members (J2, J5, J6) is in `logs`, J14 in `calm`, J15 in `bounds`,
-K-4 in `format_levels`.
+J1  one batch is committed per op
+J2  an acknowledged batch is never lost
+J3  promises never go back
+J4  a view has one primary, and one batch per op
+J7  an acknowledgement is true of the disk
+J11 a read reflects everything that was acknowledged before it was requested
+J13 a batch's group time is never earlier than its predecessor's
+
+`logs` compares the members' disks (J2, J5, J6), `convergence` checks J14, `bounds` J15, and
+`format_levels` K-4.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ _Seen = tuple[int, int, int, int, int, int, int, int, ReplicaStatus]
 
 
 class Checkers:
-    """Fed by members and the world; raises at once."""
+    """Receives events from the members and the world, and raises at the first violation."""
 
     def __init__(self) -> None:
         self.decided: list[bytes] = [NOTHING.hash]

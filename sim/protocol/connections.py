@@ -1,9 +1,9 @@
-"""What connections add to a network that loses, doubles and delays single messages.
+"""The guarantees that connections add to a network that loses, duplicates and delays messages.
 
-    a process begins ──> new connections ──> Reminder ──> whatever else is said
+    a process starts ──> new connections ──> Reminder ──> all other messages
 
-A connection ends with either of its processes, and nothing arrives on it before its first word
-(RM-2). All other messages may be as late as they like, also those of processes that are dead.
+A connection ends with either of its processes, and nothing arrives on it before its first message
+(RM-2). All other messages may be delayed without limit, even those from crashed processes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Connections:
-    """Between all members of a world."""
+    """The connections between all members of a world."""
 
     def __init__(self, members: Sequence[Member]) -> None:
         self._members = members

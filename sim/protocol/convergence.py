@@ -1,4 +1,4 @@
-"""After its faults a group comes together in few views (J12), and keeps the last (J14)."""
+"""Check that after the faults a group converges within a few views (J12), and stays so (J14)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ VIEWS_MAX: Final = 10
 
 
 class Gathering:
-    """Counts the views that anybody enters after the faults."""
+    """Counts the views that any member enters after the faults."""
 
     def __init__(self) -> None:
         self._before = 0
@@ -36,10 +36,10 @@ class Gathering:
 
 
 class Calm:
-    """Begins when the faults have ended and everybody has everything, in one view.
+    """Checks that the view stays once the faults have stopped and all members have caught up.
 
-    That view may still end of what was said before: a wish to leave it is on its way, or counts for
-    a silence. The next one has no such excuse.
+    The current view may still end, because an earlier request to leave it may be in transit, or may
+    count for one more silence timeout. The next view must stay.
     """
 
     def __init__(self) -> None:

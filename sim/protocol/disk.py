@@ -1,8 +1,8 @@
-"""The disk of one member, as the protocol sees it: promises, frames, and what a crash leaves.
+"""A model of one member's disk as the protocol sees it: promises, frames and crash outcomes.
 
-The byte level shows that the real log behaves like this; here only the consequences count.
-A frame is whole, damaged with its identity known, or unreadable at the end. A bracket lands
-as a whole or not at all, and brings its log view with it (I-3).
+The group level shows that the real log behaves like this model. A frame is intact, damaged with its
+identity known, or unreadable at the end of the log. A bracket lands atomically, together with its
+log view (I-3).
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Frame:
 
 @dataclass(slots=True)
 class MemberDisk:
-    """What survives. `log_view` and `vouch` are those of the superblock."""
+    """The state that survives a crash. `log_view` and `vouch` are those of the superblock."""
 
     view: int = 0
     log_view: int = 0

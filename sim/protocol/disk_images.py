@@ -1,7 +1,7 @@
-"""What only disks with bytes have: copies of them that are opened on trial, and four superblocks.
+"""Checks for disks with real bytes: trial openings of copies, and superblock repair.
 
-A crash judges a disk at the moments that are drawn for crashes. A trial does so at any other, and
-the member goes on as if nothing had happened.
+A crash tests a disk only at the drawn crash points. A trial opening tests it at any other moment,
+while the member continues undisturbed.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ DAMAGED_MAX: Final = 2
 
 
 class Platters:
-    """Looks at one disk of a world after another, as long as there are faults."""
+    """Checks the disks of a world in turn, during the fault phase."""
 
     def __init__(self, world: World, disks: Sequence[LoggedDisk], seed: int) -> None:
         self._world = world

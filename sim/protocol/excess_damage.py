@@ -1,7 +1,7 @@
-"""More damage than a group promises to outlive: one batch, on a quorum of disks or on all.
+"""More damage than a group guarantees to survive: one batch, on a quorum of disks or on all.
 
-Every invariant holds all the same. Only whether the group comes together again is another
-question, which the oracle answers: it may stop, and must not go on without what was decided.
+Every safety invariant must still hold. The oracle decides whether the group must converge. It may
+stop, but must not continue without a committed batch.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ WATCHED_NS: Final = 1_000 * MS
 
 
 class Beyond:
-    """Cuts the power of several members at once, and damages the same op in each of their logs."""
+    """Cuts the power of several members at once, and damages the same op in each log."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

@@ -1,12 +1,12 @@
-"""Which member can reach which: cuts, bridges, links that flap, and links that clog.
+"""Network partitions between members.
 
-    cut       two sides hear nothing of each other, or one side nothing of the other
-    bridge    the same, but one member is on both sides
-    flap      a cut comes and goes, about as fast as members lose their patience
-    clog      links stop one after another, and go on in another order with all that has waited;
-              so much waits as their queue holds, and what comes later is lost
+    cut       two sides cannot reach each other, in one direction or both
+    bridge    the same, but one member is connected to both sides
+    flap      a cut comes and goes, about as often as members time out
+    clog      links stall one after another, and resume in another order with their queued
+              messages; messages that do not fit in the queue are lost
 
-Single messages are lost, doubled and late in `world`.
+`world` loses, duplicates and delays single messages.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ CLOG_NS: Final = 60 * MS
 
 
 class Links:
-    """Between all members of a world."""
+    """The links between all members of a world."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

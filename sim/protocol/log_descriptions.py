@@ -1,4 +1,4 @@
-"""A real log and a modelled disk as texts, which are equal where the two agree."""
+"""Describe a real log and a modelled disk as texts, which are equal if the two agree."""
 
 from __future__ import annotations
 

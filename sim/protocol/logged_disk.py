@@ -1,8 +1,8 @@
-"""A member's disk with the real log on it, and the modelled one beside it.
+"""A member's disk with the real log on it, paired with the disk model.
 
-Every duty is done by both. What a crash has left the real log finds out from its bytes; it must
-be something that the model allows. From then on the two must agree on every batch, every
-promise and every answer.
+Both perform every log operation. After a crash the real log recovers from its bytes, and the result
+must be one that the model allows. From then on the two must agree on every batch, promise and
+reply.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ CALLS_MAX = 6
 
 
 class InlineSubmitter:
-    """Writes within the call."""
+    """A submitter that writes synchronously."""
 
     def __init__(self, device: SimDevice) -> None:
         self._device = device
@@ -59,7 +59,7 @@ class InlineSubmitter:
 
 
 class LoggedDisk(MemberDisk):
-    """Both disks of one member. `upkeep` is how often it seals and makes segments unasked."""
+    """The real and modelled disks of a member. `upkeep` sets how often maintenance runs."""
 
     def __init__(
         self,
@@ -390,7 +390,7 @@ class LoggedDisk(MemberDisk):
 
 
 class _Copy(MemberDisk):
-    """A disk that may be: it keeps what the real log may have kept."""
+    """One possible disk state after a crash, which keeps what the real log may have kept."""
 
     def let_go(self, op: int) -> None:
         """Only whole segments go."""

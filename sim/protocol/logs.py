@@ -1,11 +1,11 @@
-"""The logs of all members, held against each other at the three moments that matter.
+"""Compare the logs of all members at three moments.
 
-    a batch is decided     a quorum of disks holds it, in logs of that view or a later one (J5)
-    a view begins          its log holds all that was decided before (J2)
+    a batch is committed   a quorum of disks holds it, in logs of that view or a later one (J5)
+    a view starts          its log holds everything that was committed before (J2)
     a log is installed     it agrees with every other log of its log view (J6)
 
-Each mistake would show in the end, but only where further faults make a loss of it. Batches are
-chained, so logs that agree at an op agree before it: one comparison a disk is enough.
+Without these checks, a mistake would show only if further faults turned it into data loss. Batches
+are chained, so logs that agree at an op agree before it, and one comparison per disk is enough.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Logs:
-    """Reads disks, and believes no replica's count of them."""
+    """Checks the disks directly, without trusting any replica's bookkeeping."""
 
     def __init__(self) -> None:
         self._members: dict[int, Member] = {}

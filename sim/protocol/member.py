@@ -38,7 +38,7 @@ BOOTS_APART_NS = 3_600_000_000_000
 
 
 class Surrounding(Protocol):
-    """What a member needs of the world it lives in: a seed's, or a script's."""
+    """What a member needs from its world, which is a random seed's or a scenario's."""
 
     now_ns: int
     plan: Plan
@@ -70,7 +70,7 @@ class Surrounding(Protocol):
 
 
 class Member:
-    """A slot of the group. `life` counts its processes; what an earlier one began is void."""
+    """One slot of the group. `life` numbers its processes; a crash cancels their pending work."""
 
     def __init__(self, world: Surrounding, slot: int, disk: MemberDisk | None = None) -> None:
         self.world = world

@@ -1,10 +1,10 @@
-"""A member whose driver is the product's: the node, the seat above it, and an engine that counts.
+"""A member that is driven by the real node and commit log, with a minimal engine on top.
 
-    clients -> seat -> node -> replica -> disks and network of the world
-                 <- news, late
+    clients -> commit log -> node -> replica -> the world's disks and network
+                          <- notifications, delayed
 
-The engine here is a list: what it appended and what it read. When the lead is lost it takes back
-what is undecided. At any time the list must be what the log says, and at the end all are equal.
+The engine is a list of what it appended and read. When its replica stops being primary, it removes
+the uncommitted entries. The list must always match the log, and at the end all lists must be equal.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ READ_BYTES = 1_000
 
 
 class _Life:
-    """What one process has: a clock, a disk and a network that end with it."""
+    """The clock, disk and network of one process, which end with it."""
 
     wants_seal = False
 
@@ -112,7 +112,7 @@ class _Life:
 
     def submit_seal(self, on_done: OnDone) -> None:
         """Seals are the business of the byte level."""
-        raise AssertionError("nobody wants a seal here")
+        raise AssertionError("seals are not used here")
 
 
 class NodeMember(Member):

@@ -1,11 +1,11 @@
-"""An operator who gives the group other members while everything else goes wrong.
+"""A simulated operator who changes the group's members while other faults continue.
 
-    lost     a member's disk is gone; a blank one takes its slot
-    moved    a member that is well is replaced, and lives on
-    grown    one becomes three, or three five
+    lost     a member's disk is gone, and a blank one takes its slot
+    moved    a healthy member is replaced, and keeps running
+    grown    one member becomes three, or three become five
 
-One change at a time, and the next one only when the members hold the log of the last (the group
-promises to outlive one lost disk, not two at once).
+The next change starts only when the members hold the log of the previous one, because the group
+guarantees to survive one lost disk, not two at once.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ CHANGES_MAX: Final = 3
 
 
 class Operator:
-    """Asks whoever leads, again and again, until the members are those that are wanted."""
+    """Repeats its request to the current primary until the membership has changed."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

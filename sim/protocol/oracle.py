@@ -1,13 +1,13 @@
-"""Whether a group must go on, by its disks alone. It asks no replica, and shares no code with them.
+"""Decide from the disks alone whether a group must make progress. Uses no replica code.
 
-Op by op, behind the newest run store:
+For each op after the newest run store:
 
-    somebody can read the batch                           the next op
-    nobody can, and it is decided                         the group must stop
-    nobody can, and a quorum may have acknowledged it     it may stop: who could tell?
-    nobody can, and a quorum surely has not               the log ends here, and the group goes on
+    some member can read the batch                      go on to the next op
+    none can, and it is committed                       the group must stop
+    none can, and a quorum may have acknowledged it     the group may stop, since it cannot tell
+    none can, and no quorum can have acknowledged it    the log ends here, and the group continues
 
-Who has a batch damaged, or is in doubt about its op, may have acknowledged it.
+A member may have acknowledged a batch if its copy is damaged, or if it is in doubt about the op.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Outages after which the logs of one or more members are damaged, each in a place of its own.
+"""Outages that leave the logs of one or more members damaged, each in a different place.
 
-Every decided batch survives on some member. The group must then come together with every log
-whole again. It gets an operator's help only where the oracle finds an undecided op about which too
-many members are in doubt (V-14).
+Every committed batch survives on some member, so the group must converge and repair every log. An
+operator helps only where the oracle finds an uncommitted op about which too many members are in
+doubt (V-14).
 """
 
 from __future__ import annotations

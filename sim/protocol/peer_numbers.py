@@ -1,8 +1,8 @@
-"""Which number a replica has for another: what connections know in the product (L-2).
+"""Map a sender to the peer number that the receiver uses for it, as real connections do (L-2).
 
-A replica speaks to numbers of its own table of members and guests. Who is heard has the number
-that the *hearer's* table gives its incarnation; who is in it nowhere is let in only if it knows a
-later table (M-5).
+A replica addresses peers by their numbers in its own table of members and guests. A sender has the
+number that the *receiver's* table gives its incarnation. A sender that is not in that table is
+admitted only if it knows a later table (M-5).
 """
 
 from __future__ import annotations

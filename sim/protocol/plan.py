@@ -1,4 +1,4 @@
-"""What one seed of the protocol level is about: how many members, which faults, how often."""
+"""The plan of one seed of the protocol level: group size, kinds of faults and their frequency."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ MS: Final = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Drawn once for a seed, before anything happens. Times in nanoseconds."""
+    """The parameters of a seed, drawn before it starts. Times are in nanoseconds."""
 
     families: frozenset[str]
     members: int

@@ -1,7 +1,7 @@
 """A member's disk whose real log may be damaged anywhere.
 
-After such damage the modelled disk cannot predict what the log will say. It checks the rules
-instead, and then takes over what the log says:
+After such damage the disk model cannot predict what the log will recover. This class checks three
+rules instead, and then updates the model from the log:
 
     no guess      every batch that the log names is the one that was written at that op
     no denial     every op that the log had or doubted, it still has or doubts
@@ -36,7 +36,7 @@ REBUILD_CALLS: Final = 24
 
 
 class RepairableDisk(LoggedDisk):
-    """Until its first damage it is held to the model exactly, like any `LoggedDisk`."""
+    """Until its first damage, it must match the model exactly, like any `LoggedDisk`."""
 
     def __init__(
         self, slot: int, members: int, kept: int, random: Random, *, upkeep: float = 0.1

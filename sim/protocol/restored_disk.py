@@ -1,7 +1,7 @@
-"""A member whose disk is set back to an earlier copy while it is down, as a restored snapshot is.
+"""Restore a stopped member's disk from an earlier snapshot.
 
-That is only tried where every other disk remembers more of the member than the copy holds: nobody
-can notice what nobody knows (docs/cluster.md). Then it must be noticed, whatever else goes wrong.
+This can be detected only if every other disk remembers more of the member than the snapshot holds
+(docs/cluster.md), so it is tried only then. It must then be detected, whatever other faults occur.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ MS: Final = 1_000_000
 
 
 class Restored:
-    """Keeps the copy of one disk, and puts it back once."""
+    """Keeps a snapshot of one disk, and restores it once."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

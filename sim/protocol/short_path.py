@@ -1,8 +1,8 @@
 """Check after every input that the short path has skipped no work (N-16).
 
-A steady replica skips its full look after routine inputs, and so does its node. These checks take
-the look anyway, and fail if it finds anything. They also run `ReplicaState.check`, which the
-product runs only in a full look.
+A steady replica and its node skip their full check after routine inputs. This module runs the full
+check anyway, and fails if it finds work. It also runs `ReplicaState.check`, which production runs
+only in a full check.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def _summary(state: ReplicaState) -> tuple[object, ...]:
 
 
 class CheckedNode(GroupNode):
-    """The product's node, which checks itself after every input."""
+    """The real node, which checks itself after every input."""
 
     _has_skipped = False
 

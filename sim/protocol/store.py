@@ -1,7 +1,7 @@
-"""The run store of one member, as the protocol sees it: where it stands, and chunks.
+"""A model of one member's run store as the protocol sees it: its position and its chunks.
 
-What a store holds is told by the last batch that it applied, so its chunks are made from that
-batch's hash: the same on every member. One of them never changes, as most rows do not.
+A store's content is determined by the last batch that it applied, so its chunks are derived from
+that batch's hash, and are the same on every member. One chunk never changes, like most real rows.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def checkpoint_at(mark: Batch) -> Checkpoint:
 
 
 class MemberStore:
-    """What survives: the store in force, and another one that is being built beside it."""
+    """The state that survives a crash: the current store, and one that is being built."""
 
     def __init__(self) -> None:
         self.applied = Checkpoint()

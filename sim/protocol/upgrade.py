@@ -1,8 +1,8 @@
-"""An operator who upgrades a group while everything else goes wrong.
+"""A simulated operator who upgrades a group while other faults continue.
 
-The members begin on a release that reads level 1. The operator restarts them one by one on the new
+The members start on a release that reads level 1. The operator restarts them one by one on the new
 release, and sometimes rolls one back. From the start it asks every member to raise the level,
-without checking first: only the primary's own check keeps that from happening too early (K-4).
+without checking first. Only the primary's own check keeps that from happening too early (K-4).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ROLLBACK_SHARE: Final = 0.15
 
 
 class Upgrade:
-    """Restarts members while the faults last, and asks for the newest level until it is there."""
+    """Restarts members during the faults, and requests the newest level until it is in force."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world

@@ -1,7 +1,7 @@
-"""What every checker of a group raises."""
+"""The error that the checkers of a group raise."""
 
 from __future__ import annotations
 
 
 class Broken(Exception):
-    """A promise is broken; the text is the violation."""
+    """A checker found a violation, which the message describes."""

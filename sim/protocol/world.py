@@ -1,4 +1,4 @@
-"""A group in virtual time: events, network, faults, clients, and the peace at the end."""
+"""A group in virtual time: events, network, faults, clients, and a final phase without faults."""
 
 from __future__ import annotations
 

@@ -1,15 +1,13 @@
-"""Directed scenarios: a rare moment, reached every time, and what must hold behind it.
-
-Each module here has a docstring that says the claim and a function `play`. Its parameter
-says what it is played on: `Play` (an application over an engine), `RolePlay` (over the engines of
-a group), `ClusterPlay` (whole replicas), `GroupPlay` (their protocol), `LogPlay` (a lone log over a
-disk), `MemberPlay` (the log of a replica), `StorePlay` (a run store beside its log) or `FilePlay`
-(the same on files).
+"""Directed scenarios. Each reaches one rare situation every time, and checks what must hold in it.
 
     python -m sim.scenarios NAME [--bug NAME]
 
-Random seeds find what nobody thought of; a scenario finds one thing in one try, and stays when
-the seeds have changed their meaning.
+A scenario lives in the folder of the package that it tests, and is named by its file name alone.
+The first line of its docstring states the claim. Its function `play` takes one parameter, whose
+annotation selects a harness from `sim.harness`.
+
+Random seeds find unexpected bugs, but change their meaning when the code changes. A scenario keeps
+finding its one bug.
 """
 
 from __future__ import annotations
@@ -21,7 +19,7 @@ from sim.discovery import modules_by_name
 
 
 class ScenarioFailed(Exception):
-    """A promise was broken, or the moment that the scenario is about never came."""
+    """A guarantee was broken, or the scenario never reached the situation that it tests."""
 
 
 def names() -> list[str]:

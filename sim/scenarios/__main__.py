@@ -1,9 +1,10 @@
-"""Play directed scenarios.
+"""Run directed scenarios.
 
     python -m sim.scenarios                    all of them
-    python -m sim.scenarios NAME --bug NAME    one, with a deliberate bug in the product
+    python -m sim.scenarios NAME --bug NAME    one, with a deliberate bug injected
 
-Exit codes: 0 kept; 1 a promise was broken; 2 usage; 130 Ctrl-C; 141 nobody reads on.
+Exit codes: 0 all passed; 1 a scenario failed; 2 usage error; 130 Ctrl-C; 141 the output pipe was
+closed.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def main() -> int:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("names", nargs="*", metavar="NAME")
-    parser.add_argument("--bug", metavar="NAME", help="put this deliberate bug in first")
+    parser.add_argument("--bug", metavar="NAME", help="inject this deliberate bug")
     given = parser.parse_args()
     known = sim.scenarios.names()
     for name in given.names:

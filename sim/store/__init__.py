@@ -1,1 +1,1 @@
-"""A run store in a world of crashes and full disks, and what it should say."""
+"""The store level: a run store under crashes and full disks, and a model of its content."""

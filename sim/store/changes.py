@@ -1,4 +1,4 @@
-"""What the runs of a log do, at random."""
+"""Generate random changes to the runs of a log."""
 
 from __future__ import annotations
 

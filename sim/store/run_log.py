@@ -1,7 +1,7 @@
-"""Logs of runs, written line by line without an engine, and what is true behind each.
+"""Build logs of runs without an engine, and track the expected state after each batch.
 
-What is true is kept here by the rules of docs/internals/store.md in their plainest form, and
-shares nothing with the fold.
+The expected state follows the rules of docs/internals/store.md in their simplest form, and shares
+no code with the real fold.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ Key = tuple[str, int]
 
 @dataclass
 class Known:
-    """What is true of one run."""
+    """The expected state of one run."""
 
     started: tuple[int, int]
     """The batch, and the time."""
@@ -70,7 +70,7 @@ class Known:
 
 
 class RunLog:
-    """Batches that an engine might have written. `seal` makes one of what was added since."""
+    """Batches that an engine could have written. `seal` turns the added records into a batch."""
 
     def __init__(self, group_id: bytes = GROUP_ID) -> None:
         self.group_id = group_id

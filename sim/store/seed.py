@@ -1,4 +1,4 @@
-"""What the seeds of the store level and of the files level have in common."""
+"""The parts that the seeds of the store level and the files level share."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ EVENTS_MAX: Final = 1 << 20
 
 @dataclass(frozen=True)
 class Options:
-    """What a command line can switch off."""
+    """The parts of a seed that the command line can turn off."""
 
     without: frozenset[str] = frozenset()
     events_max: int = EVENTS_MAX

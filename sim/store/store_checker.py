@@ -1,4 +1,4 @@
-"""Compares what a store says with what is true behind its last batch."""
+"""Compare a store's answers with the expected state after its last batch."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A run store that lives through crashes, beside a log that lets go of what the store has.
+"""A run store that survives crashes, fed from a log that is trimmed to what the store has saved.
 
-The log is never lost: what the store may forget, and what it must not, is the question here.
+The log is never lost here. The question is what the store may forget, and what it must keep.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ SETTLE_S = 120
 
 
 class Broken(AssertionError):
-    """The store says what is not so, or cannot be opened."""
+    """The store gave a wrong answer, or cannot be opened."""
 
 
 class Countdown:
-    """A fault of the store: lets so many statements pass, and none behind them."""
+    """A store fault that lets a given number of statements succeed, and fails the rest."""
 
     def __init__(self, left: int, error: BaseException) -> None:
         self._left = left
@@ -57,7 +57,7 @@ class Countdown:
 
 
 class KeptStore:
-    """One store, one log, one life after the other. `time` is in microseconds."""
+    """One store and one log, used by successive processes. `time` is in microseconds."""
 
     disk: DatabaseLocation
 
@@ -115,7 +115,7 @@ class KeptStore:
         """The store stands at a mark of the log."""
 
     def _read(self, from_op: OpNumber, bytes_max: int) -> Sequence[Batch]:
-        assert from_op > self.base_op, "the log has let go of it"
+        assert from_op > self.base_op, "the log has been trimmed past it"
         return self.log.batches[from_op - 1 : from_op + 3]
 
     def _on_error(self, context: dict[str, Any]) -> None:
@@ -177,7 +177,7 @@ class KeptStore:
 
 
 class StoreWorld(KeptStore):
-    """Its disk keeps what SQLite promises: faults come between statements."""
+    """A store whose disk keeps SQLite's guarantees. Faults occur between statements."""
 
     disk: StoreDisk
 

@@ -1,7 +1,7 @@
-"""Clients outside: they start, signal, ask and wait, and write down what they were told.
+"""Clients that start, signal, query and await runs, and record the replies.
 
-Each repeats a call whose line broke under the same request id, or now and then gives up and
-never learns what became of it: both are things that clients do.
+After a broken connection a client retries with the same request ID. Sometimes it gives up instead
+and never learns the outcome, as real clients do.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _OUTCOMES = (WorkflowFailed, WorkflowTerminated)
 
 
 class Client:
-    """One caller with a handful of IDs that it shares with the others."""
+    """One caller. It shares a few workflow IDs with the other clients."""
 
     def __init__(
         self,

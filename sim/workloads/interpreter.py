@@ -1,8 +1,7 @@
-"""The workflow that carries out a random program, and the service that its steps call.
+"""The workflow that interprets a random program, and the service that its steps call.
 
-What a run has seen so far goes into the input of each later step as a digest. So if a crash
-took back anything that a step rested on, its key is called with another input, and the
-service notices.
+Each step's input contains a digest of everything that the run has seen. If a crash undoes anything
+that a step depended on, the step's key is called with another input, and the service detects it.
 """
 
 from __future__ import annotations
@@ -30,15 +29,15 @@ CHAT_MESSAGES_MIN = 8
 
 
 class Declined(Exception):
-    """The service had a bad moment."""
+    """A transient error of the service."""
 
 
 class Doomed(Exception):
-    """The program says that its run fails."""
+    """The failure that a program raises on purpose."""
 
 
 class Service(Protocol):
-    """What steps call: outside of the process, with a log of its own."""
+    """The external service that steps call. It keeps its own log."""
 
     def call(self, *, is_read_only: bool = False, ends: bool = True, **given: Any) -> str:
         """Note a call with its key, and answer; never twice the same.
@@ -53,10 +52,10 @@ class Service(Protocol):
 
 
 class Till:
-    """The step functions. Each calls the service first of all.
+    """The step functions. Each calls the service first.
 
-    Plain functions, not methods: what the engine learns about a function it keeps with it, and
-    a bound method is a new object at each look.
+    They are plain functions, not methods, because the engine caches information per function, and
+    each access to a method creates a new object.
     """
 
     def __init__(self, service: Service) -> None:
@@ -109,7 +108,7 @@ class Till:
 
 
 class Actor:
-    """One run's state while it carries out its program."""
+    """The state of one run while it interprets its program."""
 
     def __init__(self, ctx: Context, till: Till, digest: str, seen: list[str]) -> None:
         self.digest = digest

@@ -1,8 +1,8 @@
-"""Random programs: what one run does, drawn from a seed and written down as plain JSON.
+"""Generate random programs, as plain JSON, that say what one run does.
 
 A program is a list of instructions, each a list that begins with its name. `interpreter.py`
-carries them out as workflow code. Because programs are input and not code, a run that comes
-back after a crash does exactly what it did before, whatever that is.
+executes them as workflow code. Programs are input rather than code, so a run that is replayed after
+a crash does exactly what it did before.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ SIGNALS: Final = ("paid", "packed")
 
 
 class Author:
-    """Writes programs for the runs of one seed."""
+    """Generates the programs of one seed."""
 
     def __init__(
         self,

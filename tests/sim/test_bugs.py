@@ -199,7 +199,7 @@ def test_one_bug_from_the_command_line():
     ("bug", "seeds", "code", "said"),
     [
         ("payload_hash_not_checked", "500", 0, "caught after"),
-        ("out_of_order_completion_counts", "3", 1, "3 seeds and nobody has noticed"),
+        ("out_of_order_completion_counts", "3", 1, "not caught in 3 seeds"),
     ],
 )
 def test_a_canary_must_be_caught(bug, seeds, code, said):
