@@ -179,6 +179,16 @@ def test_a_validation_error_has_its_class_errors_and_message(validate):
         assert error.json() == original.json()
 
 
+def test_a_malformed_header_is_not_quoted(address):
+    headers = {"Authorization": f"Token {SECRET}\n"}
+
+    for library in (requests, httpx):
+        error = raised_by(lambda: library.get(f"http://{address}/", headers=headers))  # noqa: B023
+
+        assert SECRET in str(error)
+        assert SECRET.encode() not in encode_failure(error)
+
+
 def test_a_validation_error_keeps_its_errors_without_hidden_large_or_secret_input():
     class Private(Answer, hide_input_in_errors=True):
         pass

@@ -8,6 +8,7 @@ import os
 import sys
 import threading
 import types
+import urllib.error
 from contextlib import suppress
 from dataclasses import dataclass
 from urllib.parse import urlsplit
@@ -199,10 +200,6 @@ def test_a_converter_that_fails_does_not_hide_the_error():
         app.Login("ann", SECRET),
         Hidden(SECRET),
         pydantic.SecretStr(SECRET),
-        f"postgres://ann:{SECRET}@db/shop",
-        f"GET /orders?page=2&access_token={SECRET} failed".encode(),
-        f"rejected: Bearer {SECRET}",
-        urlsplit(f"https://ann:{SECRET}@shop/"),
     ],
     ids=lambda value: type(value).__name__,
 )
@@ -211,6 +208,42 @@ def test_a_credential_is_in_neither_the_attributes_nor_the_message(value):
 
     assert SECRET.encode() not in data
     assert SECRET not in repr(decode_failure(data).reason)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        f"postgres://ann:{SECRET}@db/shop",
+        f"GET /orders?page=2&access_token={SECRET} failed".encode(),
+        [f"rejected: Bearer {SECRET}"],
+        urlsplit(f"https://ann:{SECRET}@shop/"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_text_is_masked_everywhere_but_in_the_applications_own_attributes(value):
+    of_library = urllib.error.URLError(value)
+
+    for error in (app.Declined(value), app.Declined(reason=Connection(dsn=value)), of_library):
+        assert SECRET.encode() not in encode_failure(error)
+        assert SECRET not in repr((round_trip(error), vars(round_trip(error))))
+    assert field(value) == value
+
+
+class Signup(pydantic.BaseModel):
+    name: str
+    password: pydantic.SecretStr = pydantic.Field(min_length=100)
+
+
+@pytest.mark.parametrize("password", ["sh0rt", SECRET, SECRET * 3])
+@pytest.mark.parametrize("others", [{"name": "ann"}, {}])
+def test_a_rejected_password_is_not_recorded(password, others):
+    error = raised_by(lambda: Signup(password=password, **others))
+
+    assert password[-5:] in str(error)
+    for recorded in (error, RuntimeError(f"no signup: {error!r}")):
+        if others or recorded is error:
+            assert password[-5:].encode() not in encode_failure(recorded)
+    assert round_trip(error).errors()[-1]["input"] == "***"
 
 
 def test_the_check_finds_the_credential_that_format_level_2_records():

@@ -32,6 +32,9 @@ _QUERY_ONLY_NAMES = frozenset(("key", "sig"))
 _USER_INFO = re.compile(r"""://[^/\s?#"<>]+@""")
 _QUERY_PARAMETER = re.compile(r"""([?&]([\w.\-]{1,100})=)[^&#\s"'<>\\)]+""")
 _HEADER_TEXT = re.compile(r"(Bearer |[Xx]-[Aa]mz-[Ss]ecurity-[Tt]oken: ?)[\w.~+/=\-]{16,}")
+_REJECTED_HEADER = re.compile(r"""(header value:? )b?\\*['"].*""")
+"""How requests, httpx and http.client quote a malformed header. They do not give its name."""
+_PYDANTIC_INPUT = re.compile(r"^((.*)\n  .*?\[type=\w+, input_value=)(.*)(?=, input_type=)", re.M)
 _ASSIGNMENT = re.compile(
     r"""(?<![\w\-])([\w\-]{1,100})(['"]?(?:=|: |(?<=['"]), )b?)('[^']*'|"[^"]*")"""
 )
@@ -66,6 +69,7 @@ def mask_text(text: str) -> str:
     text = _QUERY_PARAMETER.sub(
         lambda found: found[1] + MASK if is_credential_parameter(found[2]) else found[0], text
     )
+    text = _REJECTED_HEADER.sub(rf"\1'{MASK}'", text)
     return _HEADER_TEXT.sub(rf"\1{MASK}", text)
 
 
@@ -105,7 +109,15 @@ class Redactor:
         """Return the text without remembered credentials and those that `mask_text` finds."""
         for secret in self.secrets:
             text = text.replace(secret, MASK)
+        if "input_value=" in text:
+            text = _PYDANTIC_INPUT.sub(self._mask_input, text)
         return mask_text(text)
+
+    def _mask_input(self, found: re.Match[str]) -> str:
+        # Pydantic shortens a long input, which may cut a credential or its name in two.
+        if is_credential(found[2]) or (self.secrets and "..." in found[3]):
+            return f"{found[1]}'{MASK}'"
+        return found[1] + _ASSIGNMENT.sub(self._mask_assignment, found[3])
 
     def mask_repr(self, text: str) -> str:
         """Return an object's repr, masked also where it shows `password='...'` or the like."""

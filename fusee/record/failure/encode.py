@@ -26,7 +26,7 @@ from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.credentials import Redactor, mask_text
 from fusee.record.failure.decode import decode_failure, is_error
-from fusee.record.failure.libraries import adjust_state, validation_details
+from fusee.record.failure.libraries import adjust_state, is_library_class, validation_details
 from fusee.record.failure.recorded import (
     EXACT_VERSION,
     FAILURE_TAG,
@@ -57,6 +57,7 @@ _EXACT_EXCEPTIONS_MAX = 1000
 _NESTING_MAX = 32
 _ITEMS_MAX = 100
 _FRAMES_MAX = 100
+_MESSAGE_ATTRIBUTES = ("message", "msg", "strerror", "filename", "filename2")
 _CANCELLED = "asyncio.exceptions:CancelledError"
 _STEP_FAILED = name_of_class(StepFailed)
 
@@ -195,8 +196,12 @@ class _ExactRecorder:
         state = {name: item for name, item in _state_of(exc) if is_attribute_name(name)}
         state.pop(TEXT_ATTRIBUTE, None)
         adjust_state(exc, state)
+        is_library = is_library_class(type(exc))
         for name, item in list(state.items())[:_ITEMS_MAX]:
+            # Workflow code uses the application's own attributes, so they must not change.
+            values.masks_strings = is_library or name in _MESSAGE_ATTRIBUTES
             node.state[name] = values.value(item, name)
+        values.masks_strings = True
         if node.group is None:
             node.args = [values.value(item) for item in exc.args[:_ITEMS_MAX]]
         if (details := validation_details(exc)) is not None:

@@ -6,6 +6,7 @@ here are evaluated, because any other one may read from a socket or a database.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
@@ -13,9 +14,10 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from fusee.record.codec.plan import class_of
-from fusee.record.failure.credentials import MASK, is_credential_parameter, mask_text
+from fusee.record.failure.credentials import MASK, is_credential, is_credential_parameter, mask_text
 from fusee.record.failure.recorded import find_object, name_of_class, stored_attributes, text_of
 from fusee.record.failure.snapshot import Contents
+from fusee.record.main_module import workflow_modules
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -159,6 +161,20 @@ def is_lazy_text(value: Any) -> bool:
 # ---------------------------------------------------------------- exceptions
 
 
+def is_library_class(cls: type) -> bool:
+    """Return whether a class is from the standard library or an installed package.
+
+    A package that defines workflows is the application, even if it is installed. Built-in classes
+    and Fusee's own do not count, because their extra attributes come from the application.
+    """
+    package = cls.__module__.partition(".")[0]
+    own = (module.partition(".")[0] for module in tuple(workflow_modules))
+    if package in ("builtins", "fusee", *own):
+        return False
+    path = str(getattr(sys.modules.get(package), "__spec__", ""))
+    return package in sys.stdlib_module_names or "site-packages" in path or "dist-packages" in path
+
+
 def adjust_state(error: BaseException, state: dict[str, Any]) -> None:
     """Change the attributes that are about to be recorded, for the errors that need it."""
     names = _class_names(error)
@@ -192,7 +208,8 @@ def validation_details(error: Any) -> dict[str, Any] | None:
             input_type = "json"
     for entry in entries:
         entry["standard"] = entry.pop("url", None) is not None
-        entry["input"] = MASK if hides_input else LibraryValue(entry["input"])
+        is_secret = hides_input or is_credential(".".join(map(str, entry["loc"])))
+        entry["input"] = MASK if is_secret else LibraryValue(entry["input"])
     return {
         "title": error.title,
         "errors": entries,

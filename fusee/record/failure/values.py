@@ -107,17 +107,19 @@ class ValueWriter:
         self._open: set[int] = set()
         self._too_large: dict[int, Any] = {}
         self._snapshot_depth = 0
+        self.masks_strings = True
+        """If False, strings and bytes are masked only inside snapshots and headers."""
 
     @property
     def is_full(self) -> bool:
         """Whether the failure has no room for more values."""
         return self._spent > _HARD_BYTES_MAX
 
-    def text(self, text: str, limit: int = ERROR_TEXT_BYTES_MAX) -> str:
-        """Return a text without credentials, cut to the room that is left."""
+    def text(self, text: str, limit: int = ERROR_TEXT_BYTES_MAX, *, mask: bool = True) -> str:
+        """Return a text, cut to the room that is left. With `mask`, credentials are replaced."""
         if self._spent > _SOFT_BYTES_MAX:
             limit = min(limit, _SHORT_TEXT_BYTES)
-        text = cut(self._redactor.mask(text), limit)
+        text = cut(self._redactor.mask(text) if mask else text, limit)
         self._spent += len(write(text))
         return text
 
@@ -162,7 +164,8 @@ class ValueWriter:
             if name.endswith("cookies") and type(value) is dict:
                 self._redactor.remember(value)
                 return {}
-            if name == "netloc" and type(value) is str and "@" in value:
+            is_masked = redact or self.masks_strings
+            if is_masked and name == "netloc" and type(value) is str and "@" in value:
                 user_info, _, host = value.rpartition("@")
                 self._redactor.remember(user_info)
                 value = f"{MASK}@{host}"
@@ -177,7 +180,7 @@ class ValueWriter:
         if value is None or cls is bool:
             return value
         if cls is str:
-            return self.text(value)
+            return self.text(value, mask=redact or self.masks_strings)
         if cls is int:
             self._spent += value.bit_length() // 3
             if self._spent > self._limit:
@@ -221,15 +224,17 @@ class ValueWriter:
             factory = next((k for k, v in _FACTORIES.items() if v is value.default_factory), None)
             return _tag("defaultdict", self._pairs(value.items(), redact), factory)
         if cls is bytes or cls is bytearray:
-            return self._payload(cls(self._bytes(value)))
+            return self._payload(cls(self._bytes(value, redact or self.masks_strings)))
         if cls is datetime and value.tzinfo is None:
             return _tag("naive", value.isoformat(), value.fold)
         return None
 
-    def _bytes(self, data: bytes | bytearray) -> bytes:
+    def _bytes(self, data: bytes | bytearray, mask: bool) -> bytes:
         limit = ERROR_TEXT_BYTES_MAX if self._spent <= _SOFT_BYTES_MAX else _SHORT_TEXT_BYTES
         # Mask beyond the limit, so that cutting does not leave half of a credential.
-        text = self._redactor.mask(data[: 2 * limit].decode("latin-1"))
+        text = data[: 2 * limit].decode("latin-1")
+        if mask:
+            text = self._redactor.mask(text)
         if len(data) > limit:
             note = f" ... (cut: it had {len(data)} bytes)"
             text = text[: limit - len(note)] + note
