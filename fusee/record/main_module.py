@@ -14,6 +14,8 @@ import sys
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
+from fusee.base.format_levels import FormatLevel, write_level
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -37,6 +39,8 @@ def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:
     """
     if (found := find(name)) is not None:
         return found
+    if write_level() < FormatLevel.RUN_SEMANTICS:
+        return None  # An older run may have taken the branch for a missing class.
     module, _, qualname = name.partition(":")
     if module not in MAIN_NAMES and not _names_the_script(module):
         return None

@@ -10,11 +10,13 @@ from contextvars import copy_context
 from typing import Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
+from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.codec.payload import Codec
+from fusee.record.codec.plan import Source
 from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import Unseen
@@ -113,6 +115,9 @@ class Op(WorkflowFuture[T]):
     def read_signal(self, payload: bytes) -> Any:
         """Return what a signal brings. Raises `DecodeError`."""
         assert self.codec is not None, "a wait knows the type of its signal"
+        level = self.owner.format_level
+        if level < NEWEST_LEVEL:  # The engine calls this between turns, but a replay within one.
+            return call_at_level(level, self.codec.decode, payload)
         return self.codec.decode(payload)
 
     def yielded(self) -> None:
@@ -167,7 +172,15 @@ class Op(WorkflowFuture[T]):
             return failed, arrival.value
         if failed:
             return True, decode_failure(arrival.payload)
-        return False, None if self.codec is None else self.codec.decode(arrival.payload)
+        if self.codec is None:
+            return False, None
+        try:
+            return False, self.codec.decode(arrival.payload)
+        except DecodeError:
+            if arrival.outcome is not Outcome.SIGNAL:
+                raise
+            # Plain JSON from an operator may have met a constraint that depends on the clock.
+            return False, self.codec.decode_from(Source.DELIVERED_SIGNAL, arrival.payload)
 
 
 class WaitOp(Op[T]):

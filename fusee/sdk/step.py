@@ -19,7 +19,13 @@ import msgspec
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
 from fusee.record.codec.payload import Codec
-from fusee.record.codec.signature import CallSignature, layers_of, name_of, step_signature
+from fusee.record.codec.signature import (
+    CallSignature,
+    LegacySignature,
+    layers_of,
+    name_of,
+    step_signature,
+)
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -56,7 +62,7 @@ class _Declaration(msgspec.Struct, frozen=True):
     options: StepOptions = NO_OPTIONS
     in_process: bool = False
     is_legacy: bool = True
-    """False if it stands above `@staticmethod` or `@classmethod`; see `StepSpec.legacy_name`."""
+    """False if it stands above `@staticmethod` or `@classmethod`; see `_legacy_options`."""
 
 
 def make_options(
@@ -167,10 +173,10 @@ class StepSpec:
     """Everything about a step function that does not change between calls."""
 
     __slots__ = (
+        "_legacy",
         "fn",
         "in_process",
         "is_async",
-        "legacy_name",
         "name",
         "read_only",
         "result",
@@ -179,26 +185,34 @@ class StepSpec:
         "timeout_s",
     )
 
-    def __init__(self, fn: Callable[..., Any]) -> None:
+    def __init__(self, fn: Callable[..., Any], *, is_legacy: bool = False) -> None:
         self.fn = fn
         own_name = check_name(name_of(fn), what="step name")
         self.is_async = _is_async(fn)
         declared = _resolve_declaration(fn)
-        options = declared.options
+        options = _legacy_options(fn) if is_legacy else declared.options
         self.in_process = declared.in_process
         """Whether the function runs in a worker process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
         self.name = options.name or own_name
-        inner = _declaration_of(_innermost(fn)) or _Declaration()
-        self.legacy_name = (inner.options.name if inner.is_legacy else None) or own_name
-        """The name in runs that were started below format level 3. Those ignore a `name=` on a
-        partial, on `__call__` and above `@staticmethod`, and their replay compares names."""
         self.retry = options.retry
         self.timeout_s = options.timeout_s
         self.read_only = bool(options.read_only)
-        self.signature = _signature_of(fn)
+        self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)
         self.result: Codec = self.signature.result_codec
+        self._legacy: StepSpec | None = None
+
+    def legacy(self) -> StepSpec:
+        """Return the spec for runs that started below format level 3. Raises `EncodeError`."""
+        if self._legacy is None:
+            self._legacy = StepSpec(self.fn, is_legacy=True)
+        return self._legacy
+
+    @property
+    def legacy_name(self) -> str:
+        """The name in runs that started below format level 3."""
+        return self.legacy().name
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
         """Pickle and copy as None: a partial or a wrapper that caches its spec stays picklable."""
@@ -219,6 +233,15 @@ def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
             if not isinstance(layer, functools.partial):
                 break
     return _Declaration(options, in_process)
+
+
+def _legacy_options(fn: Callable[..., Any]) -> StepOptions:
+    """Return the options without those on a partial, on `__call__` or above `@staticmethod`.
+
+    Format levels 1 and 2 ignore those, and their runs must replay unchanged.
+    """
+    declared = _declaration_of(_innermost(fn))
+    return declared.options if declared is not None and declared.is_legacy else NO_OPTIONS
 
 
 def _is_plain_object(fn: Any) -> bool:

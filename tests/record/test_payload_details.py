@@ -2,7 +2,11 @@
 
 import collections
 import enum
+import io
+import itertools
+import logging
 import queue
+import threading
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from functools import cached_property
@@ -197,7 +201,7 @@ def test_a_default_that_was_changed_in_place_arrives_and_stays_unset():
     assert kept(Tags, tags).model_fields_set == set()
 
 
-def test_private_attributes_that_the_model_makes_itself_are_not_stored():
+def test_an_index_that_the_model_makes_still_refers_to_its_fields():
     indexed = kept(Indexed, Indexed(patches=[Patch(nickname="a")]))
 
     assert indexed._by_name["a"] is indexed.patches[0]
@@ -337,8 +341,99 @@ def test_attributes_beside_the_fields_arrive():
         assert kept(type(value), value).visits == 5
 
 
-def test_attributes_that_the_hook_makes_again_are_not_stored():
-    assert encode(Crawler, Crawler("a")) == b'{"site":"a"}'
+def test_an_attribute_that_is_made_from_the_clock_keeps_its_value():
+    clock = ["Monday"]
+
+    @dataclass
+    class Bill:
+        def __post_init__(self):
+            self.day = clock[0]
+
+    class Invoice(BaseModel):
+        bill: Bill
+        _day: str = PrivateAttr(default_factory=lambda: clock[0])
+
+    bill, invoice = encode(Bill, Bill()), encode(Invoice, Invoice(bill=Bill()))
+    clock[0] = "Tuesday"
+
+    assert decode(Bill, bill).day == "Monday"
+    assert decode(Invoice, invoice)._day == decode(Invoice, invoice).bill.day == "Monday"
+
+
+def holders_of(make):
+    """Return a dataclass and a model that each have an attribute from `make`."""
+
+    @dataclass
+    class Plain:
+        def __post_init__(self):
+            self._state = make()
+
+    class Model(BaseModel):
+        _state: Any = PrivateAttr(default_factory=make)
+
+    return Plain, Model
+
+
+@pytest.mark.parametrize(
+    "make", [io.StringIO, itertools.count, object, lambda: datetime.min + timedelta(1), Seasons]
+)
+def test_opaque_state_is_refused_although_the_class_makes_it_again(make):
+    for cls in holders_of(make):
+        refused(cls, cls(), "_state")
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        threading.RLock,
+        threading.Event,
+        queue.Queue,
+        logging.getLogger,
+        collections.deque,
+        lambda: {"a": threading.Lock()},
+        lambda: pydantic.SecretStr("from the environment"),
+    ],
+)
+def test_locks_and_the_like_are_made_again(make):
+    for cls in holders_of(make):
+        assert encode(cls, cls()) == b"{}"
+        assert type(decode(cls, b"{}")._state) is type(make())
+
+
+def test_an_excluded_field_from_a_default_factory_is_refused():
+    class Stamped(BaseModel):
+        day: str = pydantic.Field(default_factory=lambda: "Monday", exclude=True)
+
+    refused(Stamped, Stamped(), "day", "exclude")
+
+
+class Node(BaseModel):
+    child: "Node | None" = None
+    note: str = pydantic.Field("", exclude=True)
+    _parent: "Node | None" = None
+
+    def model_post_init(self, context):
+        nodes_made.append(None)
+
+
+nodes_made = []
+
+
+def test_refusing_a_nested_model_does_not_try_every_form_at_every_level():
+    node = Node(note="lost")
+    for _ in range(8):
+        node = Node(child=node)
+    nodes_made.clear()
+
+    refused(Node, node, "child." * 8 + "note")
+    assert len(nodes_made) < 30
+
+
+def test_a_model_that_refers_to_its_parent_is_refused():
+    node = Node(child=Node())
+    node.child._parent = node
+
+    refused(Node, node, "refers to itself")
 
 
 def test_an_attribute_that_can_be_neither_stored_nor_made_again_is_refused():

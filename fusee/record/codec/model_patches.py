@@ -11,7 +11,7 @@ A patch is a JSON object. Each key is optional:
     typed    a replacement, written by the annotation of its field
     items    patches of the items of a list, tuple or dict, by position
     fields   patches of the fields of a model or a dataclass, by name
-    private  patches of a model's private attributes, by name
+    private  replacements of the attributes that are not fields, by name
     extra    a patch of a model's extra fields
     set      the names in `model_fields_set`, if they differ
 """
@@ -22,12 +22,17 @@ import dataclasses
 from collections import deque
 from datetime import datetime, time
 from decimal import Decimal
-from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from fusee.record.codec import hints
+from fusee.record.codec.extra_attributes import (
+    extra_attributes,
+    is_equal,
+    is_recreated,
+    read_attribute,
+)
 from fusee.record.codec.plan import SCALARS, Plan, Unfit, class_of, describe
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY, KEY
@@ -59,8 +64,7 @@ class Patcher:
         if type(copy) is not cls:
             return _replacement(original)
         if hints.is_dataclass(cls):
-            names = (field.name for field in dataclasses.fields(original))
-            return _without_empty(fields=self._diff_fields(original, copy, names))
+            return self._diff_dataclass(original, copy)
         return self._diff_container(original, copy)
 
     def _diff_container(self, original: Any, copy: Any) -> Patch:
@@ -91,7 +95,6 @@ class Patcher:
         return _without_empty(items=items)
 
     def _diff_model(self, original: Any, copy: Any) -> Patch:
-        cls = class_of(original)
         stored = _stored_fields(original, copy)
         patch = _without_empty(
             fields=self._diff_fields(original, copy, stored),
@@ -99,12 +102,14 @@ class Patcher:
         )
         if original.__pydantic_fields_set__ != copy.__pydantic_fields_set__:
             patch["set"] = sorted(original.__pydantic_fields_set__)
-        if private := getattr(original, "__pydantic_private__", None):
-            # `model_post_init` may have made private attributes that refer to the fields.
-            self.apply(copy, _as_read(patch))
-            remade: Patch = copy.__pydantic_private__ or {}
-            patch |= _without_empty(private=self._diff_private(cls, private, remade))
-        return patch
+        private = getattr(original, "__pydantic_private__", None)
+        return self._with_private(patch, original, copy, stored, private) if private else patch
+
+    def _diff_dataclass(self, original: Any, copy: Any) -> Patch:
+        names = [field.name for field in dataclasses.fields(original)]
+        patch = _without_empty(fields=self._diff_fields(original, copy, names))
+        private = extra_attributes(original, names)
+        return self._with_private(patch, original, copy, names, private) if private else patch
 
     def _diff_fields(self, original: Any, copy: Any, names: Iterable[str]) -> Patch:
         patches: Patch = {}
@@ -118,25 +123,36 @@ class Patcher:
                 patches[name] = patch
         return patches
 
-    def _diff_private(self, cls: type, originals: Patch, copies: Patch) -> Patch:
+    def _with_private(
+        self, patch: Patch, original: Any, copy: Any, fields: list[str], private: Patch
+    ) -> Patch:
+        """Return `patch` with the attributes of `original` that are not fields."""
         patches: Patch = {}
-        for name, value in originals.items():
-            copy = copies.get(name, _MISSING)
+        refusals: dict[str, Unfit] = {}
+        for name, value in private.items():
             try:
-                # Replaced as a whole, because instances may share the default.
-                if self.diff(value, copy):
+                try:
                     patches[name] = _replacement(value)
+                except Unfit as unfit:
+                    patches[name] = self._typed(class_of(original), name, value, unfit)
             except Unfit as unfit:
-                if not is_remade(value, copy):
-                    patches[name] = self._typed(cls, name, value, unfit)
-        return patches
+                refusals[name] = unfit
+        if refusals:
+            self.apply(copy, _as_read(patch))  # The attributes may refer to the fields.
+        for name, refusal in refusals.items():
+            values = (_get(original, field) for field in fields)
+            if not is_recreated(private[name], _private(copy).get(name, _MISSING), values):
+                raise refusal
+        return patch | _without_empty(private=patches)
 
     def _typed(self, cls: type, name: str, value: Any, unfit: Unfit) -> Patch:
         """Return a replacement by the field's annotation, or raise `unfit` for that field."""
-        try:
-            return {"typed": self._plan_of(hints.attribute_hint(cls, name)).lower(value)}
-        except Unfit:
-            raise unfit.at(f".{name}") from None
+        if not unfit.is_final:
+            try:
+                return {"typed": self._plan_of(hints.attribute_hint(cls, name)).lower(value)}
+            except Unfit as refusal:
+                unfit = refusal if refusal.is_final else unfit
+        raise unfit.at(f".{name}") from None
 
     # ------------------------------------------------------------ reading
 
@@ -161,6 +177,8 @@ class Patcher:
                     object.__setattr__(copy, name, value)
         if is_model:
             self._apply_model_state(copy, patch)
+        if "private" in patch:
+            self._apply_private(cls, _private(copy), patch["private"])
         return copy
 
     def _apply_model_state(self, model: Any, patch: Patch) -> None:
@@ -171,10 +189,6 @@ class Patcher:
         if "set" in patch:
             known = {*cls.model_fields, *(_extra(model) or ())}
             object.__setattr__(model, "__pydantic_fields_set__", known.intersection(patch["set"]))
-        private = getattr(model, "__pydantic_private__", None)
-        if private is not None:
-            for name, inner in patch.get("private", {}).items():
-                private[name] = self._apply_named(cls, name, None, inner)
 
     def _apply_named(self, cls: type, name: str, copy: Any, patch: Patch) -> Any:
         try:
@@ -183,6 +197,15 @@ class Patcher:
             return self.apply(copy, patch)
         except Unfit as unfit:
             raise unfit.at(f".{name}") from None
+
+    def _apply_private(self, cls: type, private: Patch, patches: Patch) -> None:
+        for name, patch in patches.items():
+            try:
+                plan = self._plan_of(hints.attribute_hint(cls, name)) if "typed" in patch else ANY
+                (raw,) = patch.values()
+                private[name] = read_attribute(plan, raw, private.get(name, _MISSING))
+            except Unfit as unfit:
+                raise unfit.at(f".{name}") from None
 
     def _apply_items(self, copy: Any, patches: Patch) -> Any:
         cls = class_of(copy)
@@ -221,6 +244,13 @@ def _extra(model: Any) -> Any:
     return getattr(model, "__pydantic_extra__", None)
 
 
+def _private(instance: Any) -> Patch:
+    """Return the dict that holds the attributes that are not fields."""
+    name = "__pydantic_private__" if hints.is_pydantic(type(instance)) else "__dict__"
+    found: Patch | None = getattr(instance, name, None)
+    return {} if found is None else found
+
+
 def _stored_fields(original: Any, copy: Any) -> list[str]:
     """Return the fields that a patch may hold. Raises `Unfit` if any other would be lost."""
     cls = class_of(original)
@@ -235,7 +265,11 @@ def _stored_fields(original: Any, copy: Any) -> list[str]:
         value = field_value(original, name)
         if not field.exclude:
             names.append(name)
-        elif not is_remade(value, _get(copy, name)):
+        elif not (
+            is_recreated(value, _get(copy, name), ())
+            # A default factory may return another value when the model is read.
+            or (field.default_factory is None and is_equal(value, _get(copy, name)))
+        ):
             raise Unfit(
                 "the field has exclude=True, so it is not stored and its value would be lost; "
                 "remove exclude, or pass the value separately"
@@ -253,11 +287,12 @@ def _replacement(value: Any) -> Patch:
             raise Unfit(
                 "a secret is not stored; pass its name, and look it up inside the step"
             ) from None
-        if unfit.path or isinstance(value, datetime):
+        if unfit.path or unfit.is_final or isinstance(value, datetime):
             raise
         raise Unfit(
             f"this {describe(value)} would come back from pydantic's JSON as another value; "
-            "annotate the field with its exact class, or use fusee.register_type"
+            "annotate the field with its exact class, use fusee.register_type, or compute it in a "
+            "cached_property"
         ) from None
 
 
@@ -270,35 +305,7 @@ def _is_same_leaf(original: Any, copy: Any) -> bool:
         return bool(original.isoformat() == copy.isoformat() and original.fold == copy.fold)
     if isinstance(original, (float, Decimal)):
         return repr(original) == repr(copy)
-    return _is_equal(original, copy)
-
-
-def _is_equal(original: Any, copy: Any) -> bool:
-    try:
-        return bool(original == copy)
-    except Exception:  # An array has no single answer.
-        return False
-
-
-def is_remade(original: Any, copy: Any, depth: int = 2) -> bool:
-    """Return whether the class made an equivalent of a value by itself, such as a new lock."""
-    cls = class_of(original)
-    if type(copy) is not cls:
-        return False
-    if _is_equal(original, copy):
-        return True
-    if cls is dict:
-        return list(original) == list(copy) and all(
-            is_remade(item, copy[key], depth) for key, item in original.items()
-        )
-    if cls in (list, tuple):
-        return len(original) == len(copy) and all(map(is_remade, original, copy, repeat(depth)))
-    if hasattr(original, "__qualname__"):  # a function, a method or a class
-        return bool(original.__qualname__ == copy.__qualname__)
-    if any("__eq__" in vars(base) for base in cls.__mro__[:-1]):
-        return False
-    states = (object.__getstate__(one) for one in (original, copy))
-    return depth == 0 or is_remade(next(states), next(states), depth - 1)
+    return is_equal(original, copy)
 
 
 def _without_empty(**parts: Patch) -> Patch:

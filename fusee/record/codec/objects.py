@@ -12,7 +12,6 @@ the hook makes the same one again.
 from __future__ import annotations
 
 import copy
-from functools import cached_property
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, cast
 
@@ -20,13 +19,13 @@ import msgspec
 
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
 from fusee.record.codec.exact import split_details, with_details, writes_exactly
-from fusee.record.codec.model_patches import is_remade
-from fusee.record.codec.plan import Misfit, Plan, Unfit, describe
+from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
+from fusee.record.codec.plan import Misfit, Plan, Source, Unfit, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
 from fusee.record.codec.tags import ANY
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Set
 
     from fusee.record.codec.hints import Field
 
@@ -119,22 +118,20 @@ class ObjectPlan(Plan):
         return self._with_attributes(value, lowered) if writes_exactly() else lowered
 
     def _with_attributes(self, value: Any, lowered: Any) -> Any:
-        """Add the attributes that are not fields, and that a reader would not get by itself."""
-        remade = self.lift(msgspec.json.decode(write(lowered))).__dict__
+        """Add the attributes that are not fields to a lowered value."""
         stored: dict[str, Any] = {}
-        for name, item in value.__dict__.items():
-            is_cached = isinstance(getattr(self.cls, name, None), cached_property)
-            if name in self.names or is_cached or name.startswith("__"):
-                continue
-            if name in remade and is_remade(item, remade[name]):
-                continue
+        recreated: dict[str, Any] | None = None
+        for name, item in extra_attributes(value, self.names).items():
             try:
                 stored[name] = ANY.lower(item)
             except Unfit as unfit:
-                raise Unfit(
-                    f"the attribute {name!r} of {self.label} is not a field and would not come "
-                    f"back as it is; make it a field or a cached_property ({unfit})"
-                ) from None
+                if recreated is None:
+                    recreated = dict(self.lift(msgspec.json.decode(write(lowered))).__dict__)
+                if not is_recreated(item, recreated.get(name, _UNSET), self.get(value)):
+                    raise Unfit(
+                        f"the attribute {name!r} of {self.label} is not a field and would not come "
+                        f"back as it is; make it a field or a cached_property ({unfit})"
+                    ) from None
         return with_details(lowered, {"attributes": stored}) if stored else lowered
 
     def _lower_new(self, value: Any, values: tuple[Any, ...], types: tuple[type, ...]) -> Any:
@@ -174,7 +171,8 @@ class ObjectPlan(Plan):
         details = split_details(raw)[1]
         if details and self.attributes is not None:
             for name, item in details.get("attributes", {}).items():
-                instance.__dict__[name] = ANY.lift(item)
+                recreated = instance.__dict__.get(name, _UNSET)
+                instance.__dict__[name] = read_attribute(ANY, item, recreated)
         return instance
 
     def _made_of(self, values: dict[str, Any]) -> Any:
@@ -197,6 +195,8 @@ class ObjectPlan(Plan):
 
     def _lift_fields(self, raw: Any) -> dict[str, Any]:
         members = as_object(raw, self.label)
+        if json_source.get() is Source.OPERATOR:
+            self._check_keys(members.keys())
         out: dict[str, Any] = {}
         for field, plan in zip(self.fields, self.plans, strict=True):
             item = members.get(field.key, _UNSET)
@@ -208,6 +208,11 @@ class ObjectPlan(Plan):
             elif field.required:
                 raise Unfit(f"{self.label} lacks the required field {field.key!r}")
         return out
+
+    def _check_keys(self, keys: Set[str]) -> None:
+        if unknown := sorted(keys - self.keys):
+            known = ", ".join(field.key for field in self.fields)
+            raise Unfit(f"{self.label} has no field {unknown[0]!r:.80} (its fields: {known})")
 
     def _build(self, values: dict[str, Any]) -> Any:
         # As msgspec does: the constructor is user code and may ask for other arguments.
@@ -269,6 +274,9 @@ class StructPlan(ObjectPlan):
             raise Misfit(f"expected {self.label} with tag {tag!r}")
         return super()._lift_fields(raw)
 
+    def _check_keys(self, keys: Set[str]) -> None:
+        super()._check_keys(keys - {self.config.tag_field})
+
     def _put(self, instance: Any, name: str, item: Any) -> None:
         msgspec.structs.force_setattr(instance, name, item)
 
@@ -303,7 +311,8 @@ class TypedDictPlan(ObjectPlan):
                     out[name] = plan.lower(members[name])
                 except Unfit as unfit:
                     raise unfit.at(f"[{name!r}]") from None
-            elif field.required:
+            # Below level 3, `NotRequired` in a quoted annotation has no effect.
+            elif field.required or (name in self.cls.__required_keys__ and not writes_exactly()):
                 raise Misfit(f"{self.label} lacks the required key {name!r}")
         for key in members:
             if key not in out:

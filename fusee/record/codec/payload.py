@@ -23,7 +23,7 @@ from fusee.record.codec import schema
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
-from fusee.record.codec.plan import Plan, Unfit, reachable
+from fusee.record.codec.plan import Plan, Source, Unfit, json_source, reachable
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
@@ -47,9 +47,19 @@ class Codec:
     errors of `encode`.
     """
 
-    __slots__ = ("annotation", "decode", "encode", "label", "plan", "roundtrip", "where")
+    __slots__ = (
+        "_is_legacy",
+        "annotation",
+        "decode",
+        "encode",
+        "label",
+        "plan",
+        "roundtrip",
+        "where",
+    )
 
     def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
+        self._is_legacy = False
         self.annotation = annotation
         self.label = label_of(annotation)
         self.plan = plan
@@ -59,6 +69,29 @@ class Codec:
         read_tagged = _tagged_reader(read, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
         self.roundtrip = _roundtripper(read, read_tagged, plan, where, limit)
+
+    def check_legacy(self) -> None:
+        """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
+
+        A run of those levels may have caught that error, and must get it again on replay.
+        """
+        if not self._is_legacy:
+            try:
+                schema.check_legacy(self.annotation)
+            except Unfit as unfit:
+                raise EncodeError(f"{self.where}: {unfit}") from unfit
+            self._is_legacy = True
+
+    def decode_from(self, source: Source, data: bytes) -> Any:
+        """Return the value of a payload, with the checks that apply to its source."""
+        token = json_source.set(source)
+        try:
+            return _decoder(self._lift, self._lift, self.plan, self.label, self.where)(data)
+        finally:
+            json_source.reset(token)
+
+    def _lift(self, data: bytes | memoryview) -> Any:
+        return self.plan.lift(_read_plain(data))
 
     def __repr__(self) -> str:
         return f"<Codec of {self.label} for {self.where}>"

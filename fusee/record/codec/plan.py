@@ -15,11 +15,27 @@ from __future__ import annotations
 import io
 import types
 from collections.abc import Awaitable
+from contextvars import ContextVar
+from enum import Enum, auto
 from typing import Any, cast
 
 NOTHING: frozenset[type] = frozenset()
 SCALARS: frozenset[type] = frozenset((str, int, bool, type(None)))
 """Types that JSON holds as they are."""
+
+
+class Source(Enum):
+    """Where the JSON that is being read comes from, which decides how strictly it is checked."""
+
+    PAYLOAD = auto()
+    """Any payload. Unknown fields are ignored, because a class may have lost a field."""
+    OPERATOR = auto()
+    """JSON that a person has typed. Unknown fields are refused."""
+    DELIVERED_SIGNAL = auto()
+    """A signal that its run has accepted before. Pydantic's constraints are not checked again."""
+
+
+json_source: ContextVar[Source] = ContextVar("fusee.json_source", default=Source.PAYLOAD)
 
 
 class Unfit(Exception):
@@ -29,6 +45,8 @@ class Unfit(Exception):
         super().__init__(text)
         self.text = text
         self.path: list[str] = []
+        self.is_final = False
+        """A nested model has tried every form, so the models around it need not try theirs."""
 
     def at(self, step: str) -> Unfit:
         """Return itself with one more step, outermost last."""

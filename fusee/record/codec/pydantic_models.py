@@ -12,6 +12,7 @@ from collections import deque
 from datetime import datetime
 from enum import Enum
 from importlib import import_module
+from itertools import product
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
 
 import msgspec
@@ -26,9 +27,15 @@ from fusee.record.codec.exact import (
     writes_exactly,
 )
 from fusee.record.codec.model_patches import Patcher, field_value
-from fusee.record.codec.plan import Misfit, Plan, Unfit, class_of, describe
+from fusee.record.codec.plan import Misfit, Plan, Source, Unfit, class_of, describe, json_source
 from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
 from fusee.record.codec.tags import ALL_KINDS, ANY
+from fusee.record.codec.validators import (
+    NO_CONSTRAINTS,
+    NO_UNKNOWN_FIELDS,
+    NO_VALIDATORS,
+    build_variant,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -45,42 +52,95 @@ _SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": 
 class PydanticPlan(Plan):
     """A type that pydantic serializes and validates."""
 
-    __slots__ = ("by_alias", "patcher")
+    __slots__ = ("by_alias", "patcher", "variants")
 
-    by_alias: bool
-    patcher: Patcher
+    def __init__(
+        self, label: str, kinds: frozenset[str], patcher: Patcher, *, native: bool = True
+    ) -> None:
+        super().__init__(label, kinds, native=native)
+        self.by_alias = True
+        self.patcher = patcher
+        self.variants: dict[str, Any] = {}
+        """The variants of the validator that have been built; None if one changes nothing."""
 
-    def _core(self) -> tuple[Any, Any]:
-        """Return the serializer and the validator."""
+    def _core(self) -> tuple[Any, Any, Any]:
+        """Return the serializer, the validator and the core schema."""
         raise NotImplementedError
+
+    def _variant(self, name: str) -> Any:
+        if name not in self.variants:
+            try:
+                self.variants[name] = build_variant(self._core()[2], name)
+            except Exception:  # The schema has a shape that the editor does not know.
+                self.variants[name] = None
+        return self.variants[name]
+
+    def _readers(self) -> list[str]:
+        """Return the variants that a writer tries, in order. "" is the type's own validator."""
+        if self._variant(NO_VALIDATORS) is None:
+            return [""]
+        return [NO_VALIDATORS, NO_CONSTRAINTS if self._variant(NO_CONSTRAINTS) else ""]
 
     def lower(self, value: Any) -> Any:
         failures: list[Exception] = []
-        for form in _FORMS:
+        for reader, form in product(self._readers(), _FORMS):
             try:
                 data = self._write(value, form)
-                patch = self.patcher.diff(value, self._read(data, form))
+                patch = self.patcher.diff(value, self._read(data, form, reader))
             except Exception as exc:
+                if isinstance(exc, RecursionError) or getattr(exc, "is_final", False):
+                    raise
                 failures.append(exc)
                 continue
             if form != "json":
                 patch["form"] = form
+            if reader:
+                patch["reader"] = reader
             if patch or EXACT_MARK in data:  # A user's data may look like a tag.
                 return with_details(msgspec.Raw(data), patch)
             return msgspec.Raw(data)
         named = [failure for failure in failures if isinstance(failure, Unfit)]
-        raise named[0] if named else self._does_not_survive(failures[0]) from failures[0]
+        refusal = named[0] if named else self._unreadable(failures[0])
+        refusal.is_final = isinstance(self, ModelPlan)
+        raise refusal from (None if named else failures[0])
 
     def lift(self, raw: Any) -> Any:
         plain, patch = split_details(raw)
         data = write(plain)
         if patch is None and EXACT_MARK in data:  # written with another annotation
             data = write(plain_tree(plain))
+        source = json_source.get()
+        if source is Source.OPERATOR:
+            self._check_keys(plain)
+        form = patch.get("form", "json") if patch else "json"
+        reader = NO_CONSTRAINTS if source is Source.DELIVERED_SIGNAL else ""
+        readers = [patch.get("reader", reader) if patch else reader]
+        if readers == [NO_VALIDATORS]:
+            readers.append(NO_CONSTRAINTS)  # A newer class may convert old data in a validator.
+        failures: list[Exception] = []
+        for reader in readers:
+            try:
+                value = self._read(data, form, reader)
+            except Exception as exc:
+                failures.append(exc)
+            else:
+                return self.patcher.apply(value, patch) if patch else value
+        raise Unfit(f"expected {self.label}: {failures[0]}") from failures[0]
+
+    def _check_keys(self, plain: Any) -> None:
+        """Raise `Unfit` if pydantic would ignore a key of the JSON."""
         try:
-            value = self._read(data, patch.get("form", "json") if patch else "json")
+            if validator := self._variant(NO_UNKNOWN_FIELDS):
+                # Not `validate_json`, which overlooks a field's name where its alias is expected.
+                validator.validate_python(plain, strict=False)
         except Exception as exc:
-            raise Unfit(f"expected {self.label}: {exc}") from exc
-        return self.patcher.apply(value, patch) if patch else value
+            errors: list[dict[str, Any]] = getattr(exc, "errors", list)()
+            for error in errors:
+                if error["type"] in ("extra_forbidden", "unexpected_keyword_argument"):
+                    path = ".".join(map(str, error["loc"]))
+                    raise Unfit(
+                        f"{self.label} has no field {path!r:.200}; check its spelling or its alias"
+                    ) from None
 
     def _write(self, value: Any, form: str) -> bytes:
         dump = self._core()[0].to_python
@@ -102,8 +162,8 @@ class PydanticPlan(Plan):
     def _ordered(self, written: Any) -> Any:
         return written
 
-    def _read(self, data: bytes, form: str) -> Any:
-        validator = self._core()[1]
+    def _read(self, data: bytes, form: str, reader: str = "") -> Any:
+        validator = (reader and self._variant(reader)) or self._core()[1]
         if form == "json":
             return validator.validate_json(data)
         if form == "names":
@@ -111,8 +171,11 @@ class PydanticPlan(Plan):
         python = ANY.lift(msgspec.json.decode(data))
         return validator.validate_python(python, strict=False, by_alias=False, by_name=True)
 
-    def _does_not_survive(self, exc: Exception) -> Unfit:
-        return Unfit(f"{self.label} does not survive its own JSON: {exc}")
+    def _unreadable(self, exc: Exception) -> Unfit:
+        fix = "; give the field a value and a type that agree, or use fusee.register_type"
+        return Unfit(
+            f"{self.label} does not survive its own JSON: {exc}{fix if writes_exactly() else ''}"
+        )
 
 
 class AdapterPlan(PydanticPlan):
@@ -131,16 +194,14 @@ class AdapterPlan(PydanticPlan):
             )
         except Exception:  # It has several kinds, or no JSON schema.
             kinds = ALL_KINDS - NULL
-        super().__init__(label, kinds, native=False)
-        self.by_alias = True
-        self.patcher = patcher
+        super().__init__(label, kinds, patcher, native=False)
 
-    def _core(self) -> tuple[Any, Any]:
-        return self.adapter.serializer, self.adapter.validator
+    def _core(self) -> tuple[Any, Any, Any]:
+        return self.adapter.serializer, self.adapter.validator, self.adapter.core_schema
 
     def accepts(self, value: Any) -> bool:
         try:
-            self.adapter.validate_python(value, strict=True)
+            (self._variant(NO_CONSTRAINTS) or self.adapter).validate_python(value, strict=True)
         except Exception:
             return False
         return True
@@ -154,16 +215,16 @@ class ModelPlan(PydanticPlan):
     def __init__(
         self, label: str, cls: Any, root_kinds: frozenset[str] | None, patcher: Patcher
     ) -> None:
-        super().__init__(label, root_kinds or OBJECT)
+        super().__init__(label, root_kinds or OBJECT, patcher)
         config: Mapping[str, Any] = cls.model_config
         self.cls = cls
         self.by_alias = not (config.get("populate_by_name") or config.get("validate_by_name"))
         self.is_row = bool(config.get("table"))
-        self.patcher = patcher
 
-    def _core(self) -> tuple[Any, Any]:
-        # Looked up each time: pydantic replaces both when it resolves forward references.
-        return self.cls.__pydantic_serializer__, self.cls.__pydantic_validator__
+    def _core(self) -> tuple[Any, Any, Any]:
+        # Looked up each time: pydantic replaces them when it resolves forward references.
+        cls = self.cls
+        return cls.__pydantic_serializer__, cls.__pydantic_validator__, cls.__pydantic_core_schema__
 
     def _fields(self) -> dict[str, Any]:
         fields = self.cls.model_fields.items()
@@ -222,7 +283,7 @@ class ModelPlan(PydanticPlan):
         except Unfit:
             raise
         except Exception as exc:
-            raise self._does_not_survive(exc) from exc
+            raise self._unreadable(exc) from exc
         if value.__dict__ != again.__dict__:
             self._compare_fields(value, again)
         if getattr(value, "__pydantic_extra__", None) != getattr(again, "__pydantic_extra__", None):
@@ -285,16 +346,22 @@ def _settle(value: Any, written: Any) -> Any:
         if value.utcoffset() is None:
             raise Unfit(NAIVE)
     elif isinstance(written, list) and issubclass(cls, (list, tuple, set, frozenset)):
-        items = _settle_items(value, cast("list[Any]", written))
+        items = _settle_items(range(len(value)), value, cast("list[Any]", written))
         if issubclass(cls, (set, frozenset)):
             items.sort(key=write)
         return items
     elif isinstance(written, dict) and issubclass(cls, dict):
         members = cast("dict[str, Any]", written)
-        items = _settle_items(value.values(), members.values())
+        items = _settle_items(members, value.values(), members.values())
         return dict(zip(members, items, strict=False))
     return cast("Any", written)
 
 
-def _settle_items(values: Iterable[Any], written: Iterable[Any]) -> list[Any]:
-    return [_settle(v, w) for v, w in zip(values, written, strict=False)]
+def _settle_items(keys: Iterable[Any], values: Iterable[Any], written: Iterable[Any]) -> list[Any]:
+    items: list[Any] = []
+    for key, value, item in zip(keys, values, written, strict=False):
+        try:
+            items.append(_settle(value, item))
+        except Unfit as unfit:
+            raise unfit.at(f"[{key}]" if type(key) is int else f".{key:.80}") from None
+    return items

@@ -79,6 +79,11 @@ _INSTEAD: dict[Any, str] = {
     range: "list[int]",
 }
 
+NOT_IN_LEGACY_RUNS = (
+    "cannot be stored in a run that started below format level 3; use it in new runs, after "
+    "`fusee cluster upgrade --finalize`"
+)
+
 _UNTYPED = AnyPlan()
 """Stores values as `ANY` does, for annotations that msgspec would not read as Any."""
 _UNTYPED.native = False
@@ -108,6 +113,11 @@ def forget_plans() -> None:
     _plans.clear()
 
 
+def check_legacy(annotation: Any) -> None:
+    """Raise `Unfit` if format levels 1 and 2 refuse the annotation."""
+    _build_checked(annotation, _Building(is_legacy=True))
+
+
 def register(annotation: Any) -> None:
     """Allow the classes that `annotation` reaches in values without annotation."""
     for plan in reachable(plan_of(annotation)):
@@ -129,8 +139,8 @@ def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
 
 
 def _read_custom(cls: Any, raw: Any) -> Any:
-    # msgspec takes a nested `object` for a custom class. Older runs keep seeing that refusal.
-    if cls is object and write_level() >= FormatLevel.EXACT_PAYLOADS:
+    # msgspec takes these two for custom classes. Older runs keep seeing that refusal.
+    if cls in (object, cabc.Iterable) and write_level() >= FormatLevel.EXACT_PAYLOADS:
         return raw
     try:
         return read_model(cls, raw) if hints.is_pydantic(cls) else read_text_form(cls, raw)
@@ -144,11 +154,17 @@ def _read_custom(cls: Any, raw: Any) -> Any:
 class _Building:
     """The state of one `plan_of` call."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_legacy: bool = False) -> None:
+        self.is_legacy = is_legacy
         self.open: dict[Any, Plan] = {}
         """The plans of the classes and aliases being built, which may refer to themselves."""
         self.unions: list[UnionPlan] = []
         """Unions still to check: a member's fields are not known while it is being built."""
+
+    def require_level_3(self, annotation: Any) -> None:
+        """Mark an annotation that format levels 1 and 2 refuse."""
+        if self.is_legacy:
+            raise Unfit(f"{hints.label(annotation)} {NOT_IN_LEGACY_RUNS}")
 
 
 def _build_checked(annotation: Any, building: _Building) -> Plan:
@@ -156,7 +172,7 @@ def _build_checked(annotation: Any, building: _Building) -> Plan:
     try:
         plan = _build(annotation, building)
         for union in building.unions[first:]:
-            _check_union(union)
+            _check_union(union, is_legacy=building.is_legacy)
     finally:
         del building.unions[first:]
     return plan
@@ -168,6 +184,8 @@ def _build(annotation: Any, building: _Building) -> Plan:
     inner = hints.unwrap(annotation)
     if inner is annotation:
         return _build_type(annotation, building)
+    if getattr(get_origin(annotation), "_name", "") == "ReadOnly":
+        building.require_level_3(annotation)
     if hints.is_alias(annotation):
         return _build_alias(annotation, inner, building)
     metadata = hints.metadata_of(annotation)
@@ -175,6 +193,7 @@ def _build(annotation: Any, building: _Building) -> Plan:
         try:
             plan = _build_checked(inner, building)
         except Unfit:  # Its discriminator or its serializer may tell pydantic how.
+            building.require_level_3(inner)
             return AdapterPlan(hints.label(inner), annotation, _PATCHER)
     else:
         plan = _build(inner, building)
@@ -188,24 +207,23 @@ def _build(annotation: Any, building: _Building) -> Plan:
 
 
 def _build_alias(alias: Any, value: Any, building: _Building) -> Plan:
-    if alias in building.open:
-        return building.open[alias]
+    if alias in building.open or (value is Any and alias.__name__ == "JsonValue"):
+        building.require_level_3(alias)
+        return _UNTYPED
     # Where an alias refers to itself, values are stored as if they had no annotation.
     building.open[alias] = _UNTYPED
     try:
-        return (
-            _UNTYPED if value is Any and alias.__name__ == "JsonValue" else _build(value, building)
-        )
+        return _build(value, building)
     finally:
         del building.open[alias]
 
 
 def _build_variable(variable: Any, building: _Building) -> Plan:
-    bound = hints.bound_of(variable)
+    bound = (variable.__bound__ or Any) if building.is_legacy else hints.bound_of(variable)
     try:
         plan = _build(bound, building)
     except Unfit:
-        if not isinstance(bound, type):
+        if building.is_legacy or not isinstance(bound, type):
             raise
         plan = _UNTYPED  # a protocol or an abstract class
     if plan is _UNTYPED or isinstance(plan, (ObjectPlan, ModelPlan)):
@@ -227,6 +245,8 @@ def _build_type(annotation: Any, building: _Building) -> Plan:
     if origin in (Union, types.UnionType):
         return _build_union(annotation, args, building)
     if origin is Literal:
+        if any(isinstance(arg, Enum) for arg in args):
+            building.require_level_3(annotation)
         return Choice(args)
     if isinstance(origin, type):
         return _build_container(annotation, origin, args, building) or _build_class(
@@ -243,7 +263,7 @@ def _build_container(
     label = hints.label(annotation)
     if origin in _LISTS:
         items = ListPlan(label, _item(args, building), list, _LISTS[origin])
-        items.native = origin is not cabc.Iterable
+        items.hooked = origin is cabc.Iterable  # msgspec leaves it to `_read_custom`.
         return items
     if origin in _SETS:
         base, accepted = _SETS[origin]
@@ -282,6 +302,7 @@ def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Pla
     if converter := converter_for(origin):
         return converter
     if builtin := plain_class(origin):
+        building.require_level_3(annotation)
         encode = str.__str__ if builtin is str else origin.item
         return Converter(origin, encode, origin, SCALAR_PLANS[builtin])
     if issubclass(origin, Enum):
@@ -294,10 +315,13 @@ def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Pla
     elif issubclass(origin, msgspec.Struct):
         plan = StructPlan(label, origin)
     elif hints.is_typed_dict(origin):
+        if not typing.is_typeddict(origin):  # It comes from typing_extensions.
+            building.require_level_3(annotation)
         plan = TypedDictPlan(label, origin)
     elif hints.is_dataclass(origin) or hints.is_attrs(origin):
         plan = ObjectPlan(label, origin)
     elif hints.is_for_pydantic(origin):
+        building.require_level_3(annotation)
         return AdapterPlan(label, annotation, _PATCHER)
     else:
         raise _unsupported(label, origin)
@@ -310,7 +334,8 @@ def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Pla
 
 
 def _build_model(label: str, cls: Any, building: _Building) -> Plan:
-    if not getattr(cls, "__pydantic_root_model__", False):
+    is_root = getattr(cls, "__pydantic_root_model__", False)
+    if not (is_root or (building.is_legacy and "root" in cls.model_fields)):
         return ModelPlan(label, cls, None, _PATCHER)
     building.open[cls] = _UNTYPED
     try:
@@ -371,36 +396,49 @@ def _build_union(annotation: Any, args: tuple[Any, ...], building: _Building) ->
     return union
 
 
-def _check_union(union: UnionPlan) -> None:
+def _check_union(union: UnionPlan, *, is_legacy: bool) -> None:
     members = [m.base_plan if isinstance(m, SubclassPlan) else m for m in union.members]
     for one, other in combinations(members, 2):
-        if not _distinct(one, other):
+        if _differ_in_shape(one, other):
+            continue
+        if is_legacy:
+            raise Unfit(f"{union.label} {NOT_IN_LEGACY_RUNS}")
+        if not _differ_in_literals(one, other):
             raise Unfit(
                 f"{union.label} is ambiguous: {one.label} and {other.label} look alike in JSON; "
                 "use classes that have a Literal field with different values"
             )
 
 
-def _distinct(one: Plan, other: Plan) -> bool:
+def _differ_in_shape(one: Plan, other: Plan) -> bool:
     common = one.kinds & other.kinds
     if common == INT and (isinstance(one, FloatScalar) or isinstance(other, FloatScalar)):
         return True  # floats are always written with a point or exponent
     if not common:
         return True
-    if isinstance(one, Choice):
-        return _reads_alike(one, other)
-    if isinstance(other, Choice):
-        return _reads_alike(other, one)
     if isinstance(one, StructPlan) and isinstance(other, StructPlan):
         a, b = one.config, other.config
         if a.tag is not None and b.tag is not None and a.tag_field == b.tag_field:
             return bool(a.tag != b.tag)
     classes = (ObjectPlan, ModelPlan)
     if common == OBJECT and isinstance(one, classes) and isinstance(other, classes):
-        theirs = other.literals
-        if any(key in theirs and not ours & theirs[key] for key, ours in one.literals.items()):
-            return True
         return bool(one.required - other.keys) and bool(other.required - one.keys)
+    return False
+
+
+def _differ_in_literals(one: Plan, other: Plan) -> bool:
+    if isinstance(one, Choice):
+        return _reads_alike(one, other)
+    if isinstance(other, Choice):
+        return _reads_alike(other, one)
+    classes = (ObjectPlan, ModelPlan)
+    if (
+        one.kinds & other.kinds == OBJECT
+        and isinstance(one, classes)
+        and isinstance(other, classes)
+    ):
+        theirs = other.literals
+        return any(key in theirs and not ours & theirs[key] for key, ours in one.literals.items())
     return False
 
 

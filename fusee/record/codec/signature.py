@@ -30,9 +30,10 @@ import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
+from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
-from fusee.record.codec.plan import Misfit, Unfit, class_of
+from fusee.record.codec.plan import Misfit, Source, Unfit, class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY
 
@@ -212,7 +213,11 @@ class CallSignature:
             if is_named and param.default is Parameter.empty and param.key not in given:
                 raise self._mismatch(f"the argument {param.name!r} is missing")
         try:
-            return self.check(*self.decode_call(data))
+            call = self.decode_call(data)
+            for param in self._params:
+                if param.key in given:  # Refuses misspelled fields, which `decode_call` ignores.
+                    param.codec.decode_from(Source.OPERATOR, bytes(given[param.key]))
+            return self.check(*call)
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
 
@@ -496,6 +501,28 @@ class DecoratedSignature(CallSignature):
         last = max((param.index for param, _ in placed), default=-1)
         omitted = sum(p.default is Parameter.empty for p in self._positional[last + 1 :])
         return -sum(param.annotated for param, _ in placed), omitted
+
+
+class LegacySignature(CallSignature):
+    """The signature of a step in a run that started below format level 3.
+
+    It refuses what those levels refuse, because the run may have caught the error: any annotation
+    that cannot be stored, and a call that does not fit the function behind a decorator.
+    """
+
+    def __init__(self, fn: Callable[..., Any]) -> None:
+        super().__init__(fn, skip_first=False)
+        for param in self._params:
+            if param.refusal:
+                raise EncodeError(param.refusal)
+            param.codec.check_legacy()
+        self.result_codec.check_legacy()
+
+    def copy_call(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return a copy of the arguments. The executor calls this outside the run's turns."""
+        return call_at_level(INITIAL_LEVEL, super().copy_call, args, kwargs)
 
 
 def step_signature(fn: Callable[..., Any]) -> CallSignature:

@@ -25,6 +25,7 @@ import msgspec
 from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.exceptions import add_note, assign
 from fusee.base.exits import pass_on_exit
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
 from fusee.record.codec.plan import class_name
 from fusee.record.codec.tags import ANY, KEY
@@ -60,6 +61,11 @@ def decode_failure(data: bytes | memoryview) -> Exception:
         recorded = _read(data)
     except Exception as exc:
         raise DecodeError(f"not a recorded failure: {exc}") from exc
+    level = NEWEST_LEVEL if recorded.version >= EXACT_VERSION else INITIAL_LEVEL
+    return call_at_level(level, _rebuild, recorded)
+
+
+def _rebuild(recorded: Recorded) -> Exception:
     try:
         if recorded.version >= EXACT_VERSION:
             return _ExactRebuilder(recorded).rebuild()
