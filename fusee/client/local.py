@@ -22,10 +22,13 @@ from fusee.base.version import __version__
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
-from fusee.engine.commands import delete, messages, start
+from fusee.engine.commands import delete, start
+from fusee.engine.commands import query as query_command
+from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Pressure
 from fusee.engine.list_types import ListRequest
+from fusee.engine.lookup import SignalRefusal, not_found
 from fusee.engine.run_state import Finished, RunState
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Closed, Started, Status
@@ -141,7 +144,7 @@ class LocalDispatcher:
         """
         try:
             return call(*args, **kwargs)
-        except (messages.SignalRefusal, RunStoreDamaged):
+        except (SignalRefusal, RunStoreDamaged):
             raise
         except BaseException as error:
             self._on_bug(error)
@@ -202,7 +205,7 @@ class LocalDispatcher:
         """Make a call of the engine; a refusal leaves once what it rests on is committed."""
         try:
             return self._guarded(call, *args, **kwargs)
-        except messages.SignalRefusal as refused:
+        except SignalRefusal as refused:
             await self.committed(refused.ticket)
             await self._confirmed()
             error: FuseeError = refused.error
@@ -251,7 +254,7 @@ class LocalDispatcher:
         given = self.entropy(16).hex() if signal_id is None else signal_id
         unique = check_id(given, what="signal_id")
         signalled = await self._refusing(
-            messages.signal, self.core, workflow_id, ordinal, name, unique, payload, since
+            signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
         if signalled.input_differs:
             self._warn(f"signal {unique!r} of {workflow_id!r} came again with another value")
@@ -285,7 +288,7 @@ class LocalDispatcher:
         self._check_usable()
         workflow_id, ordinal, name, payload = astuple(request)
         answer = await self._wait(
-            lambda take: messages.query(self.core, workflow_id, ordinal, name, payload, take)
+            lambda take: query_command.query(self.core, workflow_id, ordinal, name, payload, take)
         )
         await self._confirmed()
         if isinstance(answer, BaseException):
@@ -295,7 +298,7 @@ class LocalDispatcher:
 
     async def _not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
         """Return the error for a run that is not there, once that fact is durable."""
-        error = messages.not_found(self.core.table, workflow_id, ordinal)
+        error = not_found(self.core.table, workflow_id, ordinal)
         await self.committed(self.core.log.appended)
         await self._confirmed()
         return error
@@ -394,7 +397,7 @@ class LocalDispatcher:
                 break
             following = table.follow(*key)
             if following is None:  # It was deleted while the waiters were told of this end.
-                raise messages.not_found(table, *key)
+                raise not_found(table, *key)
             self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
             found, following = following, None
         if found.closed_status is _FAILED:

@@ -29,7 +29,7 @@ from fusee.client.result_waiters import ResultWaiters
 from fusee.client.results import within
 from fusee.client.router import RequestRouter
 from fusee.engine.commands.delete import Deleted
-from fusee.engine.commands.messages import committed_ordinal
+from fusee.engine.lookup import committed_ordinal
 from fusee.record.kinds import Closed
 from fusee.wire.calls import StartReply
 

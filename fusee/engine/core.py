@@ -11,24 +11,16 @@ It drives nothing by itself: the owner calls `turns.run_turns`, `firing.fire_tim
 from __future__ import annotations
 
 from collections import deque
-from types import MethodType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
-from fusee.base.errors import CodeError, NonDeterminism, PayloadError, RunHeld
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine.append import CHUNK_BYTES_MAX, append_turn
-from fusee.engine.commands import messages
 from fusee.engine.gate import Gate
-from fusee.engine.ops.step import clear_inbox, keep_arrived, start
-from fusee.engine.residency.park import RunParker
-from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.run_state import Held, RunState
 from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turn_monitor import TurnMonitor
-from fusee.journal.history import DamagedJournal
+from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
 from fusee.journal.machine import USUAL_LIMITS
-from fusee.journal.texts import woken_from_outside
 from fusee.record.group import ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
@@ -37,18 +29,14 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
-    from fusee.engine.program import PendingOp, Program, Steps
-    from fusee.engine.residency.takeover import TakeoverReplay
+    from fusee.engine.program import PendingOp, Program, RandomSource
+    from fusee.engine.turn_split import Messages
     from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
 
 
 WARNING = 30
 """The level of Python's logging, which this floor does not import."""
-
-HELD_TOLD_MAX = 20
-"""So many runs that cannot move are told of by name within an hour: a deploy may hold all."""
-HOUR_US = 3_600_000_000
 
 
 def _say_nothing(lines: list[tuple[int, str]]) -> None:
@@ -57,6 +45,22 @@ def _say_nothing(lines: list[tuple[int, str]]) -> None:
 
 def _note_nothing(failure: tuple[str, str]) -> None:
     """Nobody looks for failures that are heard of by nobody."""
+
+
+class Steps(Protocol):
+    """Runs step functions. Every start ends in one call of `Core.step_done` or `step_failed`."""
+
+    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
+        """Start one attempt; return its token, by which late results are told apart."""
+        ...
+
+    def cancel(self, token: object) -> None:
+        """Ask the function of an attempt to stop; its outcome still comes."""
+        ...
+
+    def cut_off(self) -> None:
+        """Ask all functions to stop, and forget those that have not begun. Others may follow."""
+        ...
 
 
 class Core:
@@ -77,11 +81,9 @@ class Core:
         "meter",
         "on_append",
         "on_unheard",
-        "parking",
+        "random",
         "ready",
-        "returning",
         "say",
-        "start",
         "starting",
         "steps",
         "storage_full",
@@ -89,7 +91,6 @@ class Core:
         "timers",
         "unwilling",
         "wake",
-        "waking",
         "watch",
     )
 
@@ -101,6 +102,7 @@ class Core:
         steps: Steps,
         load_program: Callable[[RunState, Machine], Program | Held],
         wake: Callable[[], None],
+        random: RandomSource,
         say: Callable[[list[tuple[int, str]]], None] = _say_nothing,
         journal_limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
@@ -109,6 +111,8 @@ class Core:
         self.steps = steps
         self.load_program = load_program
         self.wake = wake
+        self.random = random
+        """The source of the jitter in retry delays."""
         self.say = say
         """Emits log lines of workflow code, once what they tell is committed."""
         self.meter: Meter | None = None
@@ -120,19 +124,13 @@ class Core:
         self.table = table
         self.gate = Gate()
         self.timers = Timers()
-        self.parking = RunParker(self)
-        self.returning = ActiveRunLoader(self)
         self.ready: deque[RunState] = deque()
-        self.starting: deque[tuple[RunState, PendingOp]] = deque()
+        self.starting: deque[tuple[Core, RunState, PendingOp]] = deque()
         """Steps of these turns that need not wait for the flush: read-only, or durable before."""
-        self.start: Callable[[tuple[RunState, PendingOp]], None] = MethodType(start, self)
-        """Runs the function of a (run, operation) whose gate has opened."""
         self.draining = False
         """No turn runs and no function starts: the engine closes, or another replica leads."""
         self.closing = False
         """For good: no role changes that any more."""
-        self.waking: TakeoverReplay | None = None
-        """The runs of a new reign that are still to be brought back."""
         self.is_awake = False
         """The owner runs turns now or is about to, and needs no waking."""
         self.has_answered = False
@@ -153,7 +151,7 @@ class Core:
         data: bytes | memoryview = encode_records(records)
         is_large = len(data) >= WEIGHED_BYTES_MIN
         if is_large and len(data) > CHUNK_BYTES_MAX and len(records) > 1:
-            return append_turn(self, run, list(records), marks)
+            return self.append_split(run, records, marks, {})
         head = run.head + ENCODED_MARKS[marks]
         group = head + data
         if is_large:
@@ -186,6 +184,17 @@ class Core:
             self.log.weigh()
         return ticket
 
+    def append_split(
+        self, run: RunState, records: Sequence[AnyRecord], marks: int, sent: Messages
+    ) -> Ticket:
+        """Append a turn that sends messages or may exceed one group; return its last ticket."""
+        for parts in split_turn(run, records, marks, sent):
+            if len(parts) > 1:
+                self.append_together(parts)
+            else:
+                self.append(*parts[0])
+        return run.last_ticket
+
     def queue(self, run: RunState) -> None:
         """Give the run a turn soon."""
         if not run.queued and not self.draining:
@@ -216,97 +225,3 @@ class Core:
         key = run.timers.pop(position, None)
         if key is not None:
             self.timers.cancel(key)
-
-    # ------------------------------------------------------------ losing the code of a run
-
-    def unload(self, run: RunState) -> None:
-        """Take the code of a run out of memory. Nothing is recorded, no effect of it runs."""
-        program, run.program = run.program, None
-        if program is not None and (refused := program.evict()):
-            self._tell_unwilling(run, refused)
-        self._forget(run)
-
-    def detach(self, run: RunState) -> None:
-        """Do the same, but unwind the code later, in `unwind_some`: until then it is inert."""
-        program, run.program = run.program, None
-        if program is not None:
-            self.detached.append((run, program))
-        self._forget(run)
-
-    def unwind_some(self, programs_max: int) -> bool:
-        """Unwind some of the code that was detached; return whether there is more."""
-        for _ in range(min(programs_max, len(self.detached))):
-            run, program = self.detached.popleft()
-            self._tell_unwilling(run, program.evict())
-        return bool(self.detached)
-
-    def _tell_unwilling(self, run: RunState, names: list[str]) -> None:
-        """Count and log the tasks of a run that refused to unwind."""
-        for name in names:
-            self.unwilling += 1
-            if self.unwilling.bit_count() == 1:  # Ever more rarely: it may be so at each parking.
-                text = (
-                    f"workflow task {run.key} {name} refused to unwind and was left behind, as"
-                    f" number {self.unwilling}; their memory is lost. Let `except BaseException`"
-                    " and a bare `except` raise again"
-                )
-                self.say([(WARNING, text)])
-
-    def _forget(self, run: RunState) -> None:
-        """Forget what only the code of a run needs."""
-        for position in list(run.timers):
-            self.disarm_timer(run, position)
-        if run.inbox:
-            clear_inbox(self, run)
-        if run.outbox:
-            messages.take_back(run)
-        run.signals = None
-        run.attempts = {}
-        run.finishing = False
-
-    def reload(self, run: RunState) -> None:
-        """Take the code of a run out of memory and bring it back by replay."""
-        keep_arrived(self, run)
-        self.unload(run)
-        self.queue(run)
-
-    def hold(self, run: RunState, held: Held) -> None:
-        """The run cannot move. It is not failed, and uses no CPU until something changes."""
-        keep_arrived(self, run)
-        run.held = held
-        self.unload(run)
-        if self.meter is not None:
-            self.meter.hold_count += 1
-        waiting, run.queries = run.queries, []
-        for _, _, reply in waiting:
-            self.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
-        if run.is_open and not held.is_meant:
-            self._tell_held(run, held)
-
-    def _tell_held(self, run: RunState, held: Held) -> None:
-        """Whoever waits for the run hears nothing, so the log has to say it."""
-        now_us = self.log.now_us()
-        if now_us >= self.held_until_us:
-            self.held_told, self.held_until_us = 0, now_us + HOUR_US
-        self.held_told += 1
-        if self.held_told > HELD_TOLD_MAX:
-            return
-        text = f"run {run.key} is held ({held.reason}): {held.text}"
-        if self.held_told == HELD_TOLD_MAX:
-            text += "\n  If more runs are held, `fusee runs list --status held` names them"
-        self.gate.when(run.last_ticket, self.say, [(WARNING, text)])
-
-    def hold_woken(self, run: RunState, program: Program) -> None:
-        """Hold a run whose code something else has woken than what its journal knows (J-7)."""
-        machine, source = program.machine, program.rest().source
-        self.hold_for(run, woken_from_outside(machine.facts, machine.position, source))
-
-    def hold_for(self, run: RunState, error: CodeError | PayloadError | DamagedJournal) -> None:
-        """Hold a run for an error of its code or its journal."""
-        if isinstance(error, NonDeterminism):
-            reason = "nondeterminism"
-        elif isinstance(error, DamagedJournal):
-            reason = "damaged-journal"
-        else:
-            reason = "decode" if isinstance(error, PayloadError) else "journal-full"
-        self.hold(run, Held(reason, str(error)))

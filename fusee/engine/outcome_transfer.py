@@ -16,7 +16,9 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
-from fusee.engine.ops.step import has_arrived, record_unseen, step_failed
+from fusee.engine.inbox import has_arrived, record_unseen
+from fusee.engine.lifecycle import reload
+from fusee.engine.ops.step import step_failed
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import RunState
 from fusee.record.failure.encode import describe_failure
@@ -180,7 +182,7 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
     is_live = run.program is not None and not run.program.machine.replaying
     if is_live and own_copy is None and position not in run.timers:
         # The start of the own copy waits at the gate, and only unloading the code withdraws it.
-        core.reload(run)
+        reload(core, run)
     core.disarm_timer(run, position)
     if outcome.retry is None:
         kind = Outcome.FAILURE if outcome.is_failure else Outcome.VALUE

@@ -13,7 +13,6 @@ import msgspec
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sized
 
-    from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import Called
     from fusee.record.kinds import OpKind, Outcome, Started, Status
@@ -153,17 +152,9 @@ class Program(Protocol):
         ...
 
 
-class Steps(Protocol):
-    """Runs step functions. Every start ends in one call of `Core.step_done` or `step_failed`."""
+class RandomSource(Protocol):
+    """The part of `random.Random` that the engine uses."""
 
-    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
-        """Start one attempt; return its token, by which late results are told apart."""
-        ...
-
-    def cancel(self, token: object) -> None:
-        """Ask the function of an attempt to stop; its outcome still comes."""
-        ...
-
-    def cut_off(self) -> None:
-        """Ask all functions to stop, and forget those that have not begun. Others may follow."""
+    def random(self) -> float:
+        """Return a number in [0, 1)."""
         ...

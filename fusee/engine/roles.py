@@ -15,11 +15,10 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
 from fusee.engine.commit_log import Leading
-from fusee.engine.ops.step import keep_arrived
+from fusee.engine.inbox import keep_arrived
+from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.projection.undo import take_back
-from fusee.engine.residency.resume import ActiveRunLoader
-from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
 
@@ -28,6 +27,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
+    from fusee.engine.scheduler import Scheduler
     from fusee.wire.calls import StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
@@ -43,7 +43,8 @@ DUES_READ_MAX = 200
 class Roles:
     """Binds an engine to a log that others may lead. It begins as a follower."""
 
-    def __init__(self, core: Core, log: GroupCommitLog, fold: Recovery) -> None:
+    def __init__(self, scheduler: Scheduler, log: GroupCommitLog, fold: Recovery) -> None:
+        core = scheduler.core
         assert fold.table is core.table, "what is folded is what the engine knows"
         assert fold.dues is not None, "who may lead knows what is due"
         self.leads = False
@@ -54,6 +55,7 @@ class Roles:
         self.is_replaced = False
         """Another one has the slot of its replica."""
         self._core = core
+        self._scheduler = scheduler
         self._log = log
         self._fold = fold
         self._dues = fold.dues
@@ -104,7 +106,7 @@ class Roles:
         self.primary = None if role.is_replaced else role.primary
         return self._lose() if self.leads else []
 
-    def look(self, *, is_slowed: bool = False) -> bool:
+    def catch_up(self, *, is_slowed: bool = False) -> bool:
         """Fold what is committed, a bounded piece of it; return whether to look again soon.
 
         While the run store is behind, `is_slowed`, only who is to lead folds (RS-25).
@@ -124,16 +126,16 @@ class Roles:
             self._check_store(awaited)
             self._lead()
             return False
-        is_unwound = not self._core.unwind_some(UNWOUND_MAX)
-        is_back = not self._core.returning.look(RUNS_READ_MAX)
+        is_unwound = not unwind_some(self._core, UNWOUND_MAX)
+        self._scheduler.load_stored_runs(RUNS_READ_MAX)
+        is_back = not self._scheduler.has_stored_runs
         has_more = bool(batches and self._log.read(OpNumber(fold.op + 1), 1))
         return self._dues.read(DUES_READ_MAX) or has_more or not is_unwound or not is_back
 
     def begin_anew(self, index: RunIndex) -> None:
         """Go on from the store of another replica: this one was behind all logs (C-13)."""
         assert not self.leads, "who leads has no need of it"
-        self._core.table.begin_anew(index)
-        self._core.returning = ActiveRunLoader(self._core)
+        self._scheduler.replace_store(index)
         self._fold.op = self._taken_op = index.applied_op
         self._dues.begin(())
 
@@ -156,19 +158,17 @@ class Roles:
         """Everything inherited is known: take calls now, and wake the runs by and by."""
         core, dues = self._core, self._dues
         # Left over only if it was deposed a moment ago. No run may have code twice.
-        core.unwind_some(len(core.detached))
-        while core.returning.look(RUNS_READ_MAX):
-            pass
+        unwind_some(core, len(core.detached))
+        while self._scheduler.has_stored_runs:
+            self._scheduler.load_stored_runs(RUNS_READ_MAX)
         while dues.read(DUES_READ_MAX):
             pass
         self._awaited = None
         self.leads = True
         core.gate.begin_reign(self._log.committed)
         core.draining = False
-        core.waking = TakeoverReplay(core, dues)
-        core.parking.begin()
+        self._scheduler.begin_reign(dues)
         dues.end()
-        core.waking.go_on()
 
     def _lose(self) -> list[StepOutcome]:
         """Another replica leads: what is undecided has never been, and nothing of it runs."""
@@ -176,9 +176,7 @@ class Roles:
         self.leads = self.is_leaving = False
         core.draining = True
         core.gate.end_reign()
-        core.waking = None
-        core.timers.clear()  # One by one would take as long as all else here.
-        core.parking.end()
+        self._scheduler.end_reign()
         if core.meter is not None:
             core.meter.end_reign()
         undecided = self._log.take_undecided()
@@ -201,7 +199,7 @@ class Roles:
 def _leave_memory(core: Core, run: RunState) -> None:
     """Leave of a run what its committed records say, and nothing that rests on this reign."""
     run.timers.clear()
-    core.detach(run)
+    detach(core, run)
     run.in_flight = {}  # Whatever these attempts still report is not recorded here (LD-3).
     run.interrupted = None
     run.queries.clear()

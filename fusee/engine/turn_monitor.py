@@ -10,14 +10,8 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import BLOCKED_TURNS_MAX
-from fusee.engine.run_state import Held
-
 if TYPE_CHECKING:
-    from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-
-BLOCKED_LOOP = "blocked-loop"
 
 
 class TurnMonitor:
@@ -37,7 +31,7 @@ class TurnMonitor:
 
     # ------------------------------------------------------------ beside the owner
 
-    def look(self, now_ns: int) -> tuple[RunState, int] | None:
+    def sample(self, now_ns: int) -> tuple[RunState, int] | None:
         """Return whose turn is under way and for how long at least; None when it is nobody's.
 
         The owner may go on between any two lines here. It counts before it names the run, so
@@ -50,25 +44,6 @@ class TurnMonitor:
             self._seen, self._seen_ns = number, now_ns
         return run, now_ns - self._seen_ns
 
-    def goes_on(self) -> bool:
+    def is_same_turn(self) -> bool:
         """Whether the turn seen last has still not ended."""
         return self.run is not None and self.number == self._seen
-
-
-def note_blocked(core: Core) -> None:
-    """Count turns that blocked the loop; a run that does so again and again is held."""
-    while core.watch.blocked:
-        run, where = core.watch.blocked.popleft()
-        run.blocked_turns += 1
-        if run.blocked_turns >= BLOCKED_TURNS_MAX and run.is_open and run.held is None:
-            core.hold(run, Held(BLOCKED_LOOP, _text(run, where)))
-
-
-def _text(run: RunState, where: str) -> str:
-    at = f", the last time at {where}" if where else ""
-    return (
-        f"the code blocked the event loop in {run.blocked_turns} of its turns{at}\n"
-        f"  held: run {run.key} waits for code that does not block; what it did is recorded\n"
-        "  hint: nothing else in this process runs meanwhile; move what takes long into "
-        "ctx.step(...)"
-    )

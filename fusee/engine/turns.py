@@ -13,15 +13,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.append import append_turn
-from fusee.engine.commands import messages
+from fusee.engine.commands.query import answer_queries, query
 from fusee.engine.core import WARNING
+from fusee.engine.inbox import lift
+from fusee.engine.lifecycle import hold, hold_for, unload
 from fusee.engine.ops import continue_as_new, step
+from fusee.engine.ops.message import append_with_messages
+from fusee.engine.ops.step import start_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Held, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
-from fusee.engine.turn_monitor import note_blocked
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts
@@ -36,8 +38,6 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Program
     from fusee.journal.history import History
@@ -51,48 +51,7 @@ GRACE_POSITION = 0
 """Positions of operations start at 1; the timer of the grace has this one."""
 
 
-def run_turns(core: Core, turns_max: int, after_turn: Callable[[], None] | None = None) -> int:
-    """Run ready turns, round-robin over runs, at most `turns_max`; return how many ran.
-
-    None while too much waits for the disk (DR-6): what turns append is kept in memory until then.
-    `after_turn` is called after each turn, to let a writer thread have the interpreter lock.
-    """
-    ready = core.ready
-    if not ready:
-        return 0
-    core.log.now_us()  # All turns of this call have one time.
-    turns = 0
-    watch, log = core.watch, core.log
-    try:
-        while ready and turns < turns_max and not core.draining and not log.is_full:
-            watch.number += 1  # Before the run: see `TurnWatch.look`.
-            run = watch.run = ready.popleft()
-            run.queued = False
-            turns += 1
-            program = run.program
-            if program is None:
-                if run.held is None and (run.closed_status is None or run.viewing):
-                    _load(core, run)
-            elif program.woken:
-                core.hold_woken(run, program)
-            elif program.machine.history is not None:
-                _replay_one(core, run, program)
-            elif run.inbox:
-                _deliver(core, run, program)
-            if watch.blocked:
-                note_blocked(core)
-            if run.inbox and run.program is not None:
-                core.queue(run)
-            if after_turn is not None:
-                after_turn()
-    finally:
-        watch.run = None
-    if core.waking is not None:
-        core.waking.go_on()
-    return turns
-
-
-def _load(core: Core, run: RunState) -> None:
+def load(core: Core, run: RunState) -> None:
     """Bring the code of a run into memory: its first turn, live or replayed."""
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
@@ -114,7 +73,7 @@ def _load(core: Core, run: RunState) -> None:
         try:
             history = build_history(records_of(run))
         except DamagedJournal as error:
-            core.hold(run, Held("damaged-journal", str(error)))
+            hold(core, run, Held("damaged-journal", str(error)))
             return
         if continue_as_new.inherit(core, run, history.signals):
             core.queue(run)
@@ -128,14 +87,14 @@ def _load(core: Core, run: RunState) -> None:
     machine = Machine(facts, history, started.at_us, core.journal_limits)
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Held):
-        core.hold(run, loaded)
+        hold(core, run, loaded)
         return
     run.program = loaded
     loaded.begin(started.input)
     _after_turn(core, run, loaded)
 
 
-def _replay_one(core: Core, run: RunState, program: Program) -> None:
+def replay_one(core: Core, run: RunState, program: Program) -> None:
     """Hand over the next recorded outcome."""
     record = program.machine.next_delivery()
     assert record is not None, "a replay without outcomes has gone live"
@@ -158,7 +117,7 @@ def _replay_one(core: Core, run: RunState, program: Program) -> None:
     _after_turn(core, run, program)
 
 
-def _deliver(core: Core, run: RunState, program: Program) -> None:
+def deliver(core: Core, run: RunState, program: Program) -> None:
     """Hand over the next outcome that arrived, recording that the code sees it now."""
     item = run.inbox.popleft()
     if not isinstance(item, str):
@@ -169,7 +128,7 @@ def _deliver(core: Core, run: RunState, program: Program) -> None:
             return
         arrival = found
     if arrival.weight:
-        step.lift(core, arrival)
+        lift(core, arrival)
     position = arrival.position
     assert position in program.pending, "what waits for a turn is wanted (J-10)"
     machine = program.machine
@@ -208,12 +167,12 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
         if run.program is None or machine.history is not None:
             return
     if machine.mismatch is not None:
-        core.hold_for(run, machine.mismatch)
+        hold_for(core, run, machine.mismatch)
         return
     ending = program.ending
     if ending is not None and run.closed_status is None:
         if ending.hold:
-            core.hold(run, Held(ending.hold, f"run {run.key} is held: the code {ending.text}"))
+            hold(core, run, Held(ending.hold, f"run {run.key} is held: the code {ending.text}"))
             return
         if not program.pending or _may_close(core, run, program):
             close(core, run, program)
@@ -229,7 +188,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         machine.out = []
         marks = machine.marks
         if run.outbox:
-            ticket = append_turn(core, run, records, marks)
+            ticket = append_with_messages(core, run, records, marks)
         else:
             ticket = core.append(run, records, marks)
         if marks:
@@ -248,7 +207,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     for op in called:
         step.arm(core, run, op, ticket)
     if run.queries:
-        messages.answer_queries(core, run)
+        answer_queries(core, run)
 
 
 def _check_replay(core: Core, run: RunState, program: Program, history: History) -> None:
@@ -257,7 +216,7 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
     upcoming = history.deliveries[0] if history.deliveries else None
     machine.at_rest(program.rest, upcoming)
     if machine.mismatch is not None:
-        core.hold_for(run, machine.mismatch)
+        hold_for(core, run, machine.mismatch)
     elif upcoming is not None:
         program.called.clear()  # Otherwise it would keep the arguments of every finished step.
         core.queue(run)
@@ -293,9 +252,9 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
 
 def _finish_view(core: Core, run: RunState, program: Program) -> None:
     """A closed run was replayed only to be asked something."""
-    messages.answer_queries(core, run)
+    answer_queries(core, run)
     run.viewing = False
-    core.unload(run)
+    unload(core, run)
 
 
 def _may_close(core: Core, run: RunState, program: Program) -> bool:
@@ -333,7 +292,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
         core.table.close(run, ending.status)
         marks |= CLOSES
     if run.outbox:
-        append_turn(core, run, records, marks)
+        append_with_messages(core, run, records, marks)
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
@@ -355,13 +314,32 @@ def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
 def closed(core: Core, run: RunState) -> None:
     """The last group of a run is appended: free its code, tell who waits once it survives."""
     assert run.closed_status is not None, "the table knows of the end first"
-    core.unload(run)
+    unload(core, run)
     cut_off, run.in_flight = run.in_flight, {}
     for token in cut_off.values():
         core.steps.cancel(token)  # Whatever outcome it still reports is nobody's now.
     waiting, run.queries = run.queries, []
     for name, payload, reply in waiting:
-        messages.query(core, run.workflow_id, run.ordinal, name, payload, reply)
+        query(core, run.workflow_id, run.ordinal, name, payload, reply)
     for action in core.table.awaited.pop((run.workflow_id, run.ordinal), ()):
         core.gate.when(run.last_ticket, action, run)
     core.gate.when(run.last_ticket, core.compact, run)
+
+
+def timer_fired(core: Core, run: RunState, position: int) -> None:
+    """Handle a timer of a loaded run that has become due."""
+    program = run.program
+    assert program is not None, "only code in memory has timers of its own"
+    op = program.pending.get(position)
+    if position == GRACE_POSITION:
+        if program.ending is not None:
+            close(core, run, program)
+    elif op is None:
+        return
+    elif op.kind is OpKind.STEP:
+        # A retry: the record of the failed attempt must survive before the next one runs.
+        core.gate.when(run.last_ticket, start_attempt, (core, run, op))
+    else:
+        outcome = Outcome.TIMED_OUT if op.kind is OpKind.WAIT else Outcome.VALUE
+        run.inbox.append(OpResult(position, outcome))
+        core.queue(run)

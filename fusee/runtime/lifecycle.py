@@ -18,8 +18,10 @@ from fusee.base.logging import logger
 from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
-from fusee.engine.ops.step import keep_arrived
+from fusee.engine.inbox import keep_arrived
+from fusee.engine.lifecycle import unload, unwind_some
 from fusee.engine.run_state import RunState
+from fusee.engine.scheduler import Scheduler
 from fusee.executor.attempt import tell_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
@@ -64,6 +66,7 @@ class Runtime:
     here: LocalDispatcher
     """Answers them, where this engine leads."""
     core: Core
+    scheduler: Scheduler
     pump: Pump
     housekeeping: TickScheduler
     runner: StepRunner
@@ -154,9 +157,11 @@ class Runtime:
                 self.registry, lambda: self.core, surroundings.entropy, surroundings.python
             ).load,
             say=emit,
+            random=surroundings.random,
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
+        self.scheduler = Scheduler(self.core)
         self.runner.bind(self.core)
         self._wire_pump()
         self.member = backend.create_controller(self)
@@ -183,7 +188,7 @@ class Runtime:
         backend, surroundings = self.assembly, self.surroundings
         self.pump = Pump(
             self.loop,
-            self.core,
+            self.scheduler,
             backend.node,
             steps_in_flight=self.runner.in_flight,
             yield_gil=backend.yield_gil,
@@ -308,7 +313,7 @@ class Runtime:
             # Runs replayed only to be asked something are in no table, but wait for a turn.
             for run in [*self.core.table.in_memory(), *self.core.ready]:
                 if isinstance(run, RunState):
-                    self.core.unload(run)
-            self.core.unwind_some(len(self.core.detached))
+                    unload(self.core, run)
+            unwind_some(self.core, len(self.core.detached))
             self.core.gate.shut_for_good()
             self.member.stop(EngineStopped("the engine was closed"))

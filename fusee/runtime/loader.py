@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
-from fusee.engine.commands.messages import stage
 from fusee.engine.list_types import NO_CODE
+from fusee.engine.ops.message import stage
 from fusee.engine.run_state import Held
 from fusee.record.kinds import Started
 from fusee.sdk.activation import Activation, LegacyActivation

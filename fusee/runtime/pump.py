@@ -14,14 +14,13 @@ import asyncio
 from asyncio import _set_running_loop
 from typing import TYPE_CHECKING, TypeVarTuple
 
-from fusee.engine.due_timers import fire_timers
-from fusee.engine.turns import run_turns
+from fusee.engine.ops.step import start_attempt
 from fusee.loop.asyncgens import AsyncgenHooks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sized
 
-    from fusee.engine.core import Core
+    from fusee.engine.scheduler import Scheduler
     from fusee.runtime.backends.interface import EngineNode
     from fusee.runtime.flush_coalescer import FlushCoalescer
 
@@ -39,7 +38,7 @@ class Pump:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        core: Core,
+        scheduler: Scheduler,
         node: EngineNode,
         *,
         steps_in_flight: Sized,
@@ -54,7 +53,8 @@ class Pump:
         self.iterations = 0
         self._hooks = AsyncgenHooks()
         self._loop = loop
-        self._core = core
+        self._core = scheduler.core
+        self._scheduler = scheduler
         self._node = node
         self._steps_in_flight = steps_in_flight
         self._yield_gil = yield_gil
@@ -126,21 +126,22 @@ class Pump:
 
     def _iterate(self) -> None:
         core, node, gathering = self._core, self._node, self._gathering
-        ready, timers, due = core.ready, core.timers, core.parking.due
+        scheduler = self._scheduler
+        ready, timers, due = core.ready, core.timers, scheduler.parking.due
         turns_left = self.turns_max
         core.has_answered = False
         while True:
             if timers.live or due:
-                fire_timers(core, self.turns_max)
+                scheduler.fire_timers(self.turns_max)
             try:
-                turns = run_turns(core, turns_left, self._yield_gil if node.busy else None)
+                turns = scheduler.run_turns(turns_left, self._yield_gil if node.busy else None)
             finally:
                 _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
             # At least one a round: retries without delay go round without any turn.
             turns_left -= turns or 1
             if core.starting:
                 while core.starting:
-                    core.start(core.starting.popleft())
+                    start_attempt(core.starting.popleft())
                 if ready and turns_left > 0:
                     continue  # What read-only steps brought may share this flush.
             if gathering and (ready or gathering.turns) and self._gathers(gathering, turns_left):

@@ -66,7 +66,7 @@ class Watchdog:
     def look(self) -> None:
         """Look once; in the watchdog's thread."""
         watch = self._watch
-        seen = watch.look(self._monotonic_ns())
+        seen = watch.sample(self._monotonic_ns())
         if seen is None:
             self._look_at_loop()
             return
@@ -77,7 +77,7 @@ class Watchdog:
         frame = sys._current_frames().get(self._owner)
         stack, where = turn_stack(frame), innermost_site(frame)
         del frame  # It would keep what the code holds alive until the next look.
-        if not watch.goes_on():
+        if not watch.is_same_turn():
             return  # It ended while its stack was read: that may be another turn's.
         self._warned = watch.number
         watch.blocked.append((run, where))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.engine.residency.takeover import is_coming
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.run_state import RunState
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ async def replay_all(world: World) -> None:
             process.evict()
             parked = _recall_parked(process)
             while _works(process):
-                if not any(map(is_coming, parked)):
+                if not any(map(is_loading, parked)):
                     return
                 await world.sleep(LOOK_S)
         await world.sleep(LOOK_S)

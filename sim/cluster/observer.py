@@ -226,7 +226,7 @@ class Witness(Watcher):
     def on_idle(self, process: Process) -> None:
         """Look into an engine that waits."""
         core = process.engine.life.core
-        if core.waking is None:
+        if process.engine.life.scheduler.takeover is None:
             for text in (*forgotten(core), *leftover_timers(core)):
                 self._ledger.blame(text)
         # Who hands over drains, too, and may be deposed without knowing it.

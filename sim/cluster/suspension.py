@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from fusee.engine.ops.step import start_attempt
+
 if TYPE_CHECKING:
     from fusee.node.channel import NodeSnapshot
     from sim.cluster.process import ReplicaProcess
@@ -32,7 +34,7 @@ class Suspension:
         process = self._process
         core = process.engine.life.core
         committed = news.reached.committed
-        if any(at <= committed and action == core.start for at, action, _ in core.gate._waiting):
+        if any(at <= committed and action is start_attempt for at, action, _ in core.gate._waiting):
             self._latest.cancel()
             self._begin(is_before_step=True)
 

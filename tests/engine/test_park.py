@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from fusee.engine.due_timers import fire_timers
+from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.residency.timer_index import TimerIndex
+from fusee.engine.scheduler import Scheduler
 from fusee.record.kinds import OpKind, Scheduled, Started
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.validation import open_database
@@ -28,7 +29,7 @@ def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after
     stored.take(log.batches[1:])
     core = core_of(Seat(Group(), 0), stored.recovery.table)
 
-    core.parking.begin()
+    Scheduler(core).parking.begin()
 
     assert [key.workflow_id for key in core.timers.live] == ["sleeps"]
 
@@ -48,10 +49,11 @@ def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
     core = core_of(seat)
     run = core.table.add("late", Started("w", "1", b"", bytes(16), 1))
     core.append(run, [run.facts()])
-    waking = TakeoverReplay(core, TimerIndex())
+    scheduler = Scheduler(core)
+    takeover = TakeoverReplay(core, scheduler.parking, ActiveRunLoader(core.table), TimerIndex())
 
-    core.parking.park(run)
-    waking.go_on()
+    scheduler.parking.park(run)
+    takeover.advance()
 
     assert not core.ready
 
@@ -64,18 +66,17 @@ def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_s
         log.start(f"parked {number}")
         log.park(f"parked {number}", due_us=2 + number)
     core = core_of(Seat(Group(), 0), stored_with(log).recovery.table)
-    core.parking.window_runs_max = 10
+    scheduler = Scheduler(core)
+    scheduler.parking.window_runs_max = 10
     awake, dues = core.table.open_run("awake", 1), TimerIndex()
     dues.begin([awake])
     dues.read(10)
-    core.returning.look(10)  # As a replica does before it leads.
-    waking = core.waking = TakeoverReplay(core, dues)
-    core.parking.begin()
-    waking.go_on()
-    fire_timers(core, 100)
+    scheduler.load_stored_runs(10)  # As a replica does before it leads.
+    scheduler.begin_reign(dues)
+    scheduler.fire_timers(100)
 
     awake.queued = False  # It is back.
-    waking.go_on()
+    scheduler.advance_takeover()
 
     assert core.table.open_runs() == [awake]
     assert len([key for key in core.timers.live if key.workflow_id]) == 10

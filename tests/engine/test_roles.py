@@ -5,6 +5,7 @@ from __future__ import annotations
 import tracemalloc
 from contextlib import suppress
 from itertools import count
+from random import Random
 
 import pytest
 from hypothesis import given
@@ -13,16 +14,20 @@ from hypothesis import strategies as st
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.commands import delete, messages, start
+from fusee.engine.commands import delete, start
+from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Leading
 from fusee.engine.core import Core
+from fusee.engine.lookup import SignalRefusal, find_open
 from fusee.engine.ops import continue_as_new
+from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.projection.undo import take_back
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.roles import Roles
 from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.engine.scheduler import Scheduler
 from fusee.engine.turns import closed
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
@@ -93,6 +98,7 @@ def core_of(seat: Seat, table: RunTable | None = None) -> Core:
         steps=NothingRuns(),
         load_program=lambda run, machine: pytest.fail("no turn runs"),
         wake=lambda: None,
+        random=Random(0),
     )
 
 
@@ -106,8 +112,8 @@ def rebuilt(log: list) -> RunTable:
 
 def continue_run(core: Core, workflow_id: str) -> None:
     """Let the open run of an ID continue as a new one, as its code does."""
-    run = messages.find_open(core, workflow_id, None)
-    messages.signals_of(core, run)
+    run = find_open(core, workflow_id, None)
+    signals_of(core, run)
     facts = run.facts()
     continue_as_new.start_next_run(
         core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ()
@@ -121,7 +127,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
     seat = group.primary = Seat(group, 0)
     core = core_of(seat)
     for number, call in enumerate(calls):
-        with suppress(messages.SignalRefusal):
+        with suppress(SignalRefusal):
             if len(call) == 3:
                 workflow_id, request, on_conflict = call
                 started = Started("w", "1", b"", bytes([request]) * 16, number)
@@ -130,7 +136,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
             elif len(call) == 1:
                 continue_run(core, call[0])
             else:
-                messages.signal(core, call[0], None, "s", f"signal {call[1]}", b"")
+                signal_command.signal(core, call[0], None, "s", f"signal {call[1]}", b"")
     log = seat.take_undecided()
 
     take_back(core.table, log[kept:])
@@ -145,7 +151,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
 
 def finished(core: Core, workflow_id: str) -> None:
     """End the run of an ID that began with the test."""
-    run = messages.find_open(core, workflow_id, None)
+    run = find_open(core, workflow_id, None)
     core.table.close(run, Status.COMPLETED)
     core.append(run, [Closed(Status.COMPLETED, 1)], CLOSES)
 
@@ -176,14 +182,14 @@ def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
     core = core_of(seat)
     start.start(core, "a", Started("w", "1", b"", bytes(16), 1), StartPolicy())
     for number in range(3):
-        messages.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
+        signal_command.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
     continue_run(core, "a")
 
-    with pytest.raises(messages.SignalRefusal) as refused:
+    with pytest.raises(SignalRefusal) as refused:
         delete.delete(core, "a", 1)
     assert "has not taken over yet" in str(refused.value.error)
 
-    heir = messages.find_open(core, "a", None)
+    heir = find_open(core, "a", None)
     while continue_as_new.inherit(core, heir, continue_as_new.signals_in(heir)[0]):
         pass
     assert delete.delete(core, "a", 1)[0].was_there
@@ -219,11 +225,11 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     database.apply([given_up.seal()])
     fold = OpenedStore(database, place, TimerIndex()).recovery
     seat = Seat(group, 0)
-    roles = Roles(core_of(seat, fold.table), seat, fold)  # type: ignore[arg-type]
+    roles = Roles(Scheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
     roles.change(Leading(Reign(1), OpNumber(start_op)))
 
     with pytest.raises(DamagedTable, match="has a batch 1 that the log of the group does not"):
-        roles.look()
+        roles.catch_up()
     database.close()
 
 
@@ -232,11 +238,11 @@ def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign(
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([log.mark()])
     seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, TimerIndex())
-    roles = Roles(core_of(seat, fold.table), seat, fold)  # type: ignore[arg-type]
+    roles = Roles(Scheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
     roles.change(Leading(Reign(1), OpNumber(1)))
 
     roles.begin_anew(OpenedStore(database, place).index)
-    roles.look()
+    roles.catch_up()
 
     assert roles.leads
     database.close()

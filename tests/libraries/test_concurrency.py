@@ -17,6 +17,7 @@ import tenacity
 
 import fusee
 from fusee import Context, Engine, Retry, WorkflowFailed, workflow
+from fusee.engine.lifecycle import reload
 from fusee.loop.install import install_run_semantics
 from tests.support.aio import in_loop
 from tests.support.children import ROOT, environment
@@ -149,7 +150,7 @@ async def test_a_run_inside_an_anyio_group_leaves_memory_and_comes_back() -> Non
         run = await world.engine.start(cancels_endless_sleepers, "run")
         await world.settle()
 
-        world.core.reload(world.run_of("run"))
+        reload(world.core, world.run_of("run"))
 
         assert await world.finish(run.result()) == list(range(8))
         assert world.core.unwilling == 0

@@ -152,7 +152,7 @@ async def test_held_runs_include_parked_runs_without_code(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
         await engine.start(listener, "one")
         await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
-        engine.life.core.parking.park(engine.life.core.table.latest("one"))
+        engine.life.scheduler.parking.park(engine.life.core.table.latest("one"))
 
     async with measured(Engine.open(tmp_path, workflows=[buggy])) as engine:
         found = await until(engine, 1, "fusee_runs_held", workflow="_other", reason="no-code")

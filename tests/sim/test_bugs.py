@@ -175,7 +175,7 @@ def sim_command(*arguments: str) -> subprocess.CompletedProcess[str]:
         (("sim.scenarios", "new_logs_are_empty", "--bug", "x"), "there is no bug 'x'"),
         (
             ("sim.scenarios", "new_logs_are_empty", "--bug", "message_wakes_nobody"),
-            "nothing imports fusee.engine.append",
+            "nothing imports fusee.engine.ops.message",
         ),
     ],
 )

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+from fusee.engine.lifecycle import reload
 from fusee.runtime.pump import Pump
 from tests.support.aio import LoopAhead
 
@@ -46,5 +47,5 @@ class ForgettingLoop(LoopAhead):
             if run.program is not None and run.program.machine.history is None:
                 if seen.get(run.key) == len(run.groups):
                     continue
-                core.reload(run)
+                reload(core, run)
             seen[run.key] = len(run.groups)

@@ -156,6 +156,10 @@ class World:
     def core(self) -> Any:
         return self.engine.life.core
 
+    @property
+    def scheduler(self) -> Any:
+        return self.engine.life.scheduler
+
     def run_of(self, workflow_id: str) -> RunState:
         run = self.core.table.latest(workflow_id)
         assert isinstance(run, RunState), run

@@ -103,7 +103,7 @@ async def _replayed(life: Runtime, asked: asyncio.Event) -> None:
     """Wait until the runs that were open have been replayed, within reason."""
     until = time.monotonic() + REPLAY_S_MAX
     core = life.core
-    while not core.returning.is_over or any(map(_is_replaying, core.table.open_runs())):
+    while life.scheduler.has_stored_runs or any(map(_is_replaying, core.table.open_runs())):
         if time.monotonic() >= until or asked.is_set():
             break
         await asyncio.sleep(_LOOK_AGAIN_S)

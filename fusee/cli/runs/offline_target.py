@@ -24,9 +24,9 @@ from fusee.api.requests import Caller, Delete, Show, Signal
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
-from fusee.engine.commands.messages import not_found
 from fusee.engine.describe import RunInfo, describe, journal
 from fusee.engine.list_types import ListRequest, RunCount, RunPage
+from fusee.engine.lookup import not_found
 from fusee.engine.tree import grow
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns

@@ -15,7 +15,7 @@ import msgspec
 from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning
 from fusee.base.ids import ShardId
-from fusee.engine.commands.messages import SignalRefusal, not_found, ticket_of
+from fusee.engine.lookup import SignalRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.run_state import RunState
 from fusee.record.group import encode_deletion

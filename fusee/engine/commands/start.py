@@ -20,7 +20,7 @@ import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
-from fusee.engine.commands.messages import SignalRefusal, ticket_of
+from fusee.engine.lookup import SignalRefusal, ticket_of
 from fusee.engine.run_state import Finished, records_of
 from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text

@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, cast
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
+from fusee.engine.inbox import forget_arrived, has_arrived, record_unseen
 from fusee.engine.program import OpResult
 from fusee.record.failure.encode import encode_failure
-from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome
+from fusee.record.kinds import AttemptFailed, OpKind, Outcome
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Wait
     from fusee.engine.run_state import RunState
-    from fusee.record.kinds import AnyRecord
 
 STEP = OpKind.STEP
 """On Python 3.11 it takes 0.1 µs to look up a member of an enum."""
@@ -37,9 +37,9 @@ def arm(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
         if run.in_flight or run.attempts or op.read_only:
             _arm_step(core, run, op, ticket)
         elif ticket > core.gate.committed:
-            core.gate.when(ticket, core.start, (run, op))
+            core.gate.when(ticket, start_attempt, (core, run, op))
         else:
-            core.starting.append((run, op))
+            core.starting.append((core, run, op))
         return
     if op.due_us:
         core.arm_timer(run, op.position, op.due_us)
@@ -58,27 +58,22 @@ def _arm_step(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
     if failed is not None:
         core.arm_timer(run, op.position, failed.due_us)
     elif op.read_only:
-        core.starting.append((run, op))
+        core.starting.append((core, run, op))
     else:
         _pass_gate(core, ticket, run, op)
-
-
-def has_arrived(run: RunState, position: int) -> bool:
-    """Whether an outcome of the operation waits for its turn: then there will be no other."""
-    return any(type(item) is OpResult and item.position == position for item in run.inbox)
 
 
 def _pass_gate(core: Core, ticket: Ticket, run: RunState, op: PendingOp) -> None:
     """Let a step start once its ticket commits; never within the turn that called it."""
     if ticket > core.gate.committed:
-        core.gate.when(ticket, core.start, (run, op))
+        core.gate.when(ticket, start_attempt, (core, run, op))
     else:
-        core.starting.append((run, op))  # Replay left it pending; its record is long durable.
+        core.starting.append((core, run, op))  # Replay left it pending; its record is long durable.
 
 
-def start(core: Core, key: tuple[RunState, PendingOp]) -> None:
+def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     """Run a step function now: everything before it is committed, or it is read-only."""
-    run, op = key
+    core, run, op = step
     program = run.program
     if (
         core.draining
@@ -115,19 +110,6 @@ def cancel(core: Core, run: RunState, op: PendingOp) -> None:
     core.queue(run)
 
 
-def forget_arrived(core: Core, run: RunState, position: int) -> None:
-    """Drop what waits for its turn: the operation has another outcome, or is wanted no more.
-
-    Else it would be recorded beside the one that counts if the run left memory (rule J-10).
-    """
-    for item in run.inbox:
-        if type(item) is OpResult and item.position == position:
-            if item.weight:
-                lift(core, item)
-            run.inbox.remove(item)
-            return
-
-
 def _cancelled(run: RunState, op: PendingOp) -> OpResult:
     error = StepCancelled(f"step '{op.name}' was cancelled before it ran to its end")
     payload = call_at_level(run.facts().format_level, encode_failure, error)
@@ -151,54 +133,6 @@ def step_done(core: Core, run: RunState, token: object, arrival: OpResult) -> No
         run.inbox.append(arrival)
         if not run.queued:
             core.queue(run)
-
-
-def record_unseen(core: Core, run: RunState, arrival: OpResult) -> None:
-    """Record an outcome that the code cannot see yet; the function never runs again for it."""
-    now_us = core.log.now_us()
-    record = Completed(
-        arrival.position, arrival.outcome, now_us, arrival.payload, False, 0, arrival.attempt
-    )
-    core.append(run, [record])
-    core.wake()
-    if run.program is not None and not core.draining:
-        arrival.recorded = True
-        run.inbox.append(arrival)
-
-
-def keep_arrived(core: Core, run: RunState) -> None:
-    """Record the outcomes that wait for a turn which will not come: the run is held, or parked.
-
-    Without this a function would run again though the process did not fail.
-    """
-    now_us = core.log.now_us()
-    arrived = [
-        item for item in run.inbox if type(item) is OpResult and item.outcome is not Outcome.SIGNAL
-    ]
-    assert len({item.position for item in arrived}) == len(arrived), "one operation, one outcome"
-    records: list[AnyRecord] = [
-        Completed(item.position, item.outcome, now_us, item.payload, False, 0, item.attempt)
-        for item in arrived
-        if not item.recorded
-    ]
-    clear_inbox(core, run)
-    if records:
-        core.append(run, records)
-        core.wake()
-
-
-def lift(core: Core, arrival: OpResult) -> None:
-    """An outcome that was weighed waits no more."""
-    weight, arrival.weight = arrival.weight, 0
-    core.log.weigh(-weight)
-
-
-def clear_inbox(core: Core, run: RunState) -> None:
-    """Forget what waits for a turn of the run."""
-    for item in run.inbox:
-        if type(item) is OpResult and item.weight:
-            lift(core, item)
-    run.inbox.clear()
 
 
 def step_failed(core: Core, run: RunState, token: object, failed: AttemptFailed) -> None:

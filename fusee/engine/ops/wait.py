@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.errors import DecodeError
+from fusee.base.errors import Backlogged, DecodeError
+from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.core import WARNING
-from fusee.engine.ops import continue_as_new, step
+from fusee.engine.inbox import forget_arrived
+from fusee.engine.lookup import SignalRefusal
+from fusee.engine.ops import continue_as_new
+from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.program import OpResult
-from fusee.record.kinds import Outcome
+from fusee.engine.run_state import Signals
+from fusee.record.kinds import Outcome, SignalReceived
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -43,7 +48,7 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
             break
     waiter, value = fitting
     signals.waiting[name].remove(waiter)
-    step.forget_arrived(core, run, waiter.position)
+    forget_arrived(core, run, waiter.position)
     record = signals.take(name)
     return OpResult(waiter.position, Outcome.SIGNAL, record.payload, value, number=record.number)
 
@@ -72,3 +77,53 @@ def _oldest_that_fits(
         text = f"{run.key} leaves signal {signal.number} unread, for it does not fit: {why}"
         core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     return None
+
+
+def signals_of(core: Core, run: RunState) -> Signals:
+    """Return the signals of a run, reading them from its journal when it is not loaded."""
+    if run.signals is None:
+        signals = Signals()
+        received, consumed = signals_in(run)
+        for signal in missing_signals(core.table, run, received):
+            received[signal.number] = signal
+        for number in sorted(received):
+            signals.add(received[number], unread=number not in consumed)
+        run.signals = signals  # Whole or not at all: what is missing may be damaged.
+    return run.signals
+
+
+def next_signal(
+    core: Core,
+    run: RunState,
+    signals: Signals,
+    name: str,
+    signal_id: str,
+    payload: bytes,
+    sender: str,
+) -> SignalReceived:
+    """Return the record of a new signal. Raises `SignalRefusal` if too many are unread."""
+    if signals.unread_count() >= UNREAD_SIGNALS_MAX:
+        error = Backlogged(
+            f"run {run.key} has {UNREAD_SIGNALS_MAX} unread signals; it must read some first"
+        )
+        raise SignalRefusal(error, run.last_ticket)
+    if signals.unread_bytes + len(payload) > UNREAD_SIGNALS_BYTES_MAX:
+        size = f"{UNREAD_SIGNALS_BYTES_MAX // MIB} MiB"
+        text = f"run {run.key} has {size} of unread signals; it must read some first"
+        raise SignalRefusal(Backlogged(text), run.last_ticket)
+    return SignalReceived(signals.count + 1, name, signal_id, payload, core.log.now_us(), sender)
+
+
+def offer(core: Core, run: RunState, name: str) -> None:
+    """A signal of this name is unread: hand it to a waiter, bringing the run back if need be."""
+    program = run.program
+    if run.held is not None:
+        return
+    if program is None:
+        core.queue(run)
+    elif (
+        program.machine.history is None
+        and signals_of(core, run).oldest_waiter(name, program.pending) is not None
+    ):
+        run.inbox.append(name)
+        core.queue(run)

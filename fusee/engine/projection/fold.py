@@ -24,9 +24,8 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
-from fusee.engine.projection.attributes import described
 from fusee.log.batch import joined_sections
-from fusee.record.attributes import attributes_text
+from fusee.record.attributes import attributes_text, changed, read_attributes
 from fusee.record.group import (
     CLOSES,
     DELETES,
@@ -37,7 +36,7 @@ from fusee.record.group import (
     decode_records,
     decode_sections,
 )
-from fusee.record.kinds import Closed, Continues, Parked, Started
+from fusee.record.kinds import Closed, Continues, Described, Parked, Started
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -324,7 +323,24 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
         turns=row.turns + len(groups),
         journal_bytes=row.journal_bytes + len(journal),
         journal_crc=crc32(journal, row.journal_crc),
-        search=described(row.search, groups) if all_marks & DESCRIBES else row.search,
+        search=_attributes_after(row.search, groups) if all_marks & DESCRIBES else row.search,
     )
     is_described = row.turns > 0 and grown.search != row.search
     return Change(grown, digest_of(grown), row.journal_bytes, journal, is_described)
+
+
+def _attributes_after(search: str, groups: Iterable[Group]) -> str:
+    """Return the attributes of a run after groups, as the text that its row has."""
+    changes = [
+        record.changes
+        for group in groups
+        if group.marks & DESCRIBES
+        for record in decode_records(group.records)
+        if isinstance(record, Described)
+    ]
+    if not changes:
+        return search
+    attributes = read_attributes(search)
+    for change in changes:
+        attributes = changed(attributes, change)
+    return attributes_text(attributes)

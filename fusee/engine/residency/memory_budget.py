@@ -16,6 +16,7 @@ from fusee.engine.residency.park import only_waits
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
+    from fusee.engine.residency.park import RunParker
     from fusee.engine.run_state import RunState
 
 RUN_BYTES = 3_000
@@ -45,13 +46,15 @@ class MemoryBudget:
         "_kept",
         "_leaving",
         "_left",
+        "_parking",
         "_recalled",
         "_waiting",
         "_weigh_at",
     )
 
-    def __init__(self, core: Core, bytes_max: int) -> None:
+    def __init__(self, core: Core, parking: RunParker, bytes_max: int) -> None:
         self._core = core
+        self._parking = parking
         self._bytes_max = bytes_max
         self._recalled = 0
         """Bytes of all runs that came back from the store, also of those that have left again."""
@@ -84,7 +87,7 @@ class MemoryBudget:
         self._kept = self._leaving = 0
         return True
 
-    def go_on(self, parked_max: int) -> bool:
+    def advance(self, parked_max: int) -> bool:
         """Weigh some runs, or let some leave; return whether there is more to do."""
         if self._core.draining:
             self._left.clear()
@@ -96,7 +99,7 @@ class MemoryBudget:
             self._make_room(parked_max)
         return bool(self._left or self._waiting)
 
-    def look_again(self) -> None:
+    def recheck(self) -> None:
         """Time has passed: who had just had a turn when there was no room may leave now."""
         if self._kept > self._bytes_max:
             self._weigh_at = 0
@@ -109,7 +112,7 @@ class MemoryBudget:
             if not run.is_open:
                 continue
             if run.program is None and run.is_parked and run.held is None:
-                self._leaving += 0 if self._core.parking.release(run) else weight_of(run)
+                self._leaving += 0 if self._parking.release(run) else weight_of(run)
                 continue
             self._kept += weight_of(run)
             if _may_leave(run, now_us):
@@ -130,7 +133,7 @@ class MemoryBudget:
                 weight = weight_of(run)
                 self._kept -= weight
                 self._leaving += weight
-                core.parking.park(run)
+                self._parking.park(run)
         if not waiting or self._kept <= goal:
             self._end()
 

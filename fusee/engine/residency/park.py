@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from fusee.engine.residency.takeover import is_coming
+from fusee.engine.lifecycle import hold_woken, is_loading, unload
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
@@ -91,17 +91,17 @@ class RunParker:
         self._coming.clear()
         self._core.timers.clear()
 
-    def is_due(self, key: TimerKey) -> None:
+    def mark_due(self, key: TimerKey) -> None:
         """The time of a parked run has come: it comes back when there is room (PK-6)."""
         self.due.append(key)
 
-    def go_on(self) -> None:
+    def wake_due(self, *, in_takeover: bool) -> None:
         """Let the next ones come back, in place of those that are."""
         core, due = self._core, self.due
         if core.draining or not due:
             return
-        if core.waking is None:
-            self._coming = deque(entry for entry in self._coming if is_coming(entry[1]))
+        if not in_takeover:
+            self._coming = deque(entry for entry in self._coming if is_loading(entry[1]))
         else:
             # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
             self.first_coming()
@@ -119,7 +119,7 @@ class RunParker:
     def first_coming(self) -> TimerKey | None:
         """Return the timer of the earliest parked run that is due and is not back yet."""
         coming = self._coming
-        while coming and not is_coming(coming[0][1]):
+        while coming and not is_loading(coming[0][1]):
             coming.popleft()
         if coming:
             return coming[0][0]
@@ -176,7 +176,7 @@ class RunParker:
             self._left.extend(self._core.table.open_runs())
             self.wants_pass = False
 
-    def look(self, runs_max: int) -> bool:
+    def scan(self, runs_max: int) -> bool:
         """Look at some runs; return whether this pass has more."""
         now_us = self._core.log.now_us()
         for _ in range(min(runs_max, len(self._left))):
@@ -198,13 +198,13 @@ class RunParker:
         """Take the code of a run out of memory, and say so in its journal."""
         core, program = self._core, run.program
         if program is not None and program.woken:
-            core.hold_woken(run, program)
+            hold_woken(core, run, program)
             return
         assert not run.inbox, "what has arrived would be lost (RS-8)"
         assert not run.in_flight, "nobody would run its function again after a crash (RS-8)"
         self.wants_pass = True
         due_us = min((key.due_us for key in run.timers.values()), default=0)
-        core.unload(run)
+        unload(core, run)
         if run.is_parked:
             self._arm(run)  # It was only asked something.
             return

@@ -18,11 +18,14 @@ from collections import deque
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING
 
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
+    from fusee.engine.residency.park import RunParker
+    from fusee.engine.residency.resume import ActiveRunLoader
     from fusee.engine.residency.timer_index import TimerIndex
 
 REPLAYS_MAX = 8
@@ -32,11 +35,25 @@ _BEFORE_ALL = TimerKey(0, 0, "", 0, LOOK_POSITION)
 class TakeoverReplay:
     """The open runs that are not back yet."""
 
-    __slots__ = ("_core", "_led_at_us", "_queued", "_replaying", "_timed", "_untimed", "_withheld")
+    __slots__ = (
+        "_core",
+        "_led_at_us",
+        "_loader",
+        "_parking",
+        "_queued",
+        "_replaying",
+        "_timed",
+        "_untimed",
+        "_withheld",
+    )
 
-    def __init__(self, core: Core, dues: TimerIndex | None) -> None:
+    def __init__(
+        self, core: Core, parking: RunParker, loader: ActiveRunLoader, dues: TimerIndex | None
+    ) -> None:
         """Begin to wake the open runs. `dues` is None for a standalone engine."""
         self._core = core
+        self._parking = parking
+        self._loader = loader
         self._led_at_us = core.log.now_us()
         self._timed: list[TimerKey] = []
         """The first timer of each run that has one, a heap."""
@@ -62,23 +79,24 @@ class TakeoverReplay:
             self._core.queue(run)
         self._queued.append(run)
 
-    def go_on(self) -> None:
+    def advance(self) -> bool:
         """After turns and timers: replace the runs that are back by the next ones."""
         core, replaying = self._core, self._replaying
         if core.draining:
-            return
-        for run in [run for run in replaying if not is_coming(run)]:
+            return False
+        for run in [run for run in replaying if not is_loading(run)]:
             del replaying[run]
         while len(replaying) < REPLAYS_MAX and (self._timed or self._untimed):
             self._wake_next()
         self._let_fire()
         if not replaying and self._first() is None and not self._has_overdue():
             assert not self._withheld, "nothing is left that could come before"
-            core.waking = None
+            return True
+        return False
 
     def _has_overdue(self) -> bool:
         """Whether an overdue timer is still armed, or an overdue parked run is not back yet."""
-        parked = self._core.parking.first_coming()
+        parked = self._parking.first_coming()
         armed_us = self._core.timers.next_due_us()
         return (parked is not None and parked.due_us <= self._led_at_us) or (
             armed_us is not None and armed_us <= self._led_at_us
@@ -96,7 +114,7 @@ class TakeoverReplay:
             return  # One that has parked since has a timer of its own, and may have left memory.
         if run.program is None and run.held is None:
             self._core.queue(run)
-        if is_coming(run):
+        if is_loading(run):
             self._replaying[run] = first
 
     def withholds(self, key: TimerKey) -> bool:
@@ -114,15 +132,15 @@ class TakeoverReplay:
             return False
         if key.position in (PARKED_POSITION, LOOK_POSITION):
             return True  # These only begin replays, which may overlap.
-        parked = self._core.parking.first_coming()
+        parked = self._parking.first_coming()
         return parked is None or key <= parked
 
     def _first(self) -> TimerKey | None:
         """Return the earliest timer that may turn up in an unparked run that is not back yet."""
         queued = self._queued
-        while queued and not is_coming(queued[0]):
+        while queued and not is_loading(queued[0]):
             queued.popleft()
-        if queued or not self._core.returning.is_over:
+        if queued or not self._loader.is_done:
             return _BEFORE_ALL
         keys = [key for key in self._replaying.values() if key is not None]
         keys.extend(self._timed[:1])
@@ -136,11 +154,3 @@ class TakeoverReplay:
             # Of parked runs it is asked when there is room for them (PK-6).
             if key.position in (PARKED_POSITION, LOOK_POSITION) or core.table.waiting_for(key):
                 core.timers.add(key)
-
-
-def is_coming(run: RunState) -> bool:
-    """Whether a run is on its way back: its replay goes on by itself."""
-    program = run.program
-    if program is None:
-        return run.queued and run.is_open
-    return program.machine.history is not None

@@ -53,7 +53,7 @@ class RoleController:
     def __init__(self, runtime: Runtime, membership: Membership) -> None:
         core, loop, runner = runtime.core, runtime.loop, runtime.runner
         self.local = runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
-        self.roles = Roles(core, membership.log, membership.fold)
+        self.roles = Roles(runtime.scheduler, membership.log, membership.fold)
         self._core = core
         self._loop = loop
         self._runner = runner
@@ -127,7 +127,7 @@ class RoleController:
         if self.roles.leads or index is self._damaged:
             return
         try:
-            if self.roles.look(is_slowed=is_slowed):
+            if self.roles.catch_up(is_slowed=is_slowed):
                 self._wake()
         except RunStoreDamaged as error:
             if not self._is_store_going():

@@ -24,7 +24,6 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
@@ -125,10 +124,7 @@ class Assembly:
         """Report commits to the pump, and resume the open runs at once."""
         if self.submitter is not None:
             self.submitter.report_through(runtime.pump.run_after)
-        core = runtime.core
-        waking = core.waking = TakeoverReplay(core, None)
-        core.parking.begin()
-        waking.go_on()
+        runtime.scheduler.begin_reign(None)
 
     def measure(self, measurements: Measurements) -> None:
         """See `Backend.measure`."""
@@ -172,6 +168,7 @@ class StandaloneController:
         self.local = self.router = runtime.create_dispatcher(runtime.check_usable)
         self.stop = self.local.stop
         self._core = runtime.core
+        self._scheduler = runtime.scheduler
         self._runner = runtime.runner
         self._wake = runtime.pump.wake
 
@@ -182,11 +179,8 @@ class StandaloneController:
 
     def after_iteration(self) -> None:
         """After opening, load the next few active runs from the run store."""
-        core = self._core
-        if not core.returning.is_over:
-            core.returning.look(RUNS_LOADED_MAX)
-            if core.waking is not None:
-                core.waking.go_on()
+        if self._scheduler.has_stored_runs:
+            self._scheduler.load_stored_runs(RUNS_LOADED_MAX)
             self._wake()  # For the next runs, or for the timers that waited for the last ones.
 
     async def drain(self, drain_s: float) -> None:

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
-    from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
+    from fusee.engine.scheduler import Scheduler
     from fusee.io.host.environment import Environment
 
 RUNS_AT_ONCE = 50
@@ -28,13 +28,15 @@ class EvictionScanner:
 
     def __init__(
         self,
-        core: Core,
+        scheduler: Scheduler,
         loop: asyncio.AbstractEventLoop,
         surroundings: Environment,
         memory_bytes: int,
         feed_store: Callable[[], object],
     ) -> None:
-        self.budget = MemoryBudget(core, memory_bytes)
+        core = scheduler.core
+        self._parking = scheduler.parking
+        self.budget = MemoryBudget(core, scheduler.parking, memory_bytes)
         self.park_after_s = surroundings.park_after_s
         """The pause before the next parking scan. The simulator lengthens it as time passes."""
         self._core = core
@@ -76,15 +78,15 @@ class EvictionScanner:
     def _begin_parking_scan(self) -> None:
         # The last write may have completed after the last tick, so the store may still lack it.
         self._feed_store()
-        self._core.parking.begin_pass()
-        self.budget.look_again()
+        self._parking.begin_pass()
+        self.budget.recheck()
         self._continue_parking_scan()
 
     def _continue_parking_scan(self) -> None:
         if self._is_closed:
             return
-        parking = self._core.parking
-        if parking.look(RUNS_AT_ONCE):
+        parking = self._parking
+        if parking.scan(RUNS_AT_ONCE):
             self._loop.call_soon(self._continue_parking_scan)
         elif parking.wants_pass:
             self._set_timer()
@@ -94,7 +96,7 @@ class EvictionScanner:
     def _continue_budget_scan(self) -> None:
         if self._is_closed:
             return
-        if self.budget.go_on(self._evicted_max):
+        if self.budget.advance(self._evicted_max):
             self._loop.call_soon(self._continue_budget_scan)
-        elif self._core.parking.wants_pass:
+        elif self._parking.wants_pass:
             self.schedule()

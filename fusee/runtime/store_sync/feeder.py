@@ -98,6 +98,7 @@ class StoreFeeder:
         core, loop, node = runtime.core, runtime.loop, runtime.assembly.node
         surroundings, wake = runtime.surroundings, runtime.wake_loop
         self._core, self._read, self._known_op = core, node.read, link.known_op
+        self._parking = runtime.scheduler.parking
         self._is_ours = runtime.is_ours
         """False in a forked child, which must not write to the store (DR-7)."""
         self.slowing = StoreBackpressure(loop, node.slow, link.on_stuck)
@@ -125,7 +126,7 @@ class StoreFeeder:
         store.feed(stored.hand_on())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
-            core, loop, surroundings, runtime.config.memory_bytes, self._feed_some
+            runtime.scheduler, loop, surroundings, runtime.config.memory_bytes, self._feed_some
         )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
@@ -143,7 +144,7 @@ class StoreFeeder:
         if self._is_closed:
             return
         self._core.table.release_finished()
-        self._core.parking.release_stored()
+        self._parking.release_stored()
         self._marking.look(self.store.fed_bytes, self.store.marked_bytes)
         self.slowing.acquit()
         self._judge()

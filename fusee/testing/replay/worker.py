@@ -11,15 +11,17 @@ import os
 import platform
 import sys
 from pathlib import Path
+from random import Random
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.engine.commands.messages import view_of
+from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
+from fusee.engine.lifecycle import unload
 from fusee.engine.list_types import NO_CODE
 from fusee.engine.run_state import Finished, Held, RunState
-from fusee.engine.turns import run_turns
+from fusee.engine.scheduler import Scheduler
 from fusee.io.host.clock import SystemClock
 from fusee.offline.runs import OfflineDirectory
 from fusee.record.kinds import Status
@@ -85,7 +87,9 @@ class Replay:
             steps=NothingRuns(),
             load_program=self._loaded,
             wake=_nothing,
+            random=Random(0),
         )
+        self._scheduler = Scheduler(self._core)
 
     def _loaded(self, run: RunState, machine: Machine) -> Program | Held:
         loaded = self._load(run, machine)
@@ -112,13 +116,13 @@ class Replay:
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         core.queue(run)
         while core.ready:
-            run_turns(core, 1)
+            self._scheduler.run_turns(1)
             if run.program is not None and run.program.machine.history is None:
                 break  # The journal is exhausted; further turns would be new work.
         if run.held is not None:
             return run.held.reason, run.held.text
         text = self._goes_on(run)
-        core.unload(run)
+        unload(core, run)
         core.ready.clear()
         run.queued = False
         return "", text

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.embed.engine import Engine
+from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import Assembly, assemble_on
@@ -272,7 +273,7 @@ class Process:
         core = self.engine.life.core
         runs = [run for run in core.table.open_runs() if run.program is not None and chosen(run)]
         for run in runs:
-            core.reload(run)
+            reload(core, run)
         if runs:
             self.engine.life.pump.wake()
         return len(runs)

@@ -1,6 +1,6 @@
 DESCRIPTION = "A step whose start waits at the gate runs after its outcome was accepted (J-10)."
 MODULE = "fusee.engine.outcome_transfer"
-FRAGMENT = "        core.reload(run)"
+FRAGMENT = "        reload(core, run)"
 INSTEAD = "        pass"
 LEVEL = "cluster"
 SCENARIO = "forwarded_outcomes_count_once"

@@ -1,10 +1,10 @@
 DESCRIPTION = "Runs that were at work when an engine ended are not brought back from the store."
 MODULE = "fusee.engine.residency.resume"
 FRAGMENT = """\
-                _go_on(core, run)
+                yield run
 """
 INSTEAD = """\
-                pass
+                yield from ()
 """
 LEVEL = "full"
 SCENARIO = "awake_runs_are_brought_back"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A run that has ended takes signals until its end is durable."
-MODULE = "fusee.engine.commands.messages"
+MODULE = "fusee.engine.lookup"
 FRAGMENT = "    if isinstance(run, Finished) or not run.is_open:"
 INSTEAD = "    if isinstance(run, Finished):"
 LEVEL = "full"

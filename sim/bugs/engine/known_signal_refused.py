@@ -1,5 +1,5 @@
 DESCRIPTION = "A run that has ended refuses its own signals when they are sent again."
-MODULE = "fusee.engine.commands.messages"
+MODULE = "fusee.engine.commands.signal"
 FRAGMENT = """\
         if ended is None or past is None:
             raise

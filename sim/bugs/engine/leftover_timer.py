@@ -1,11 +1,11 @@
 DESCRIPTION = "The timers of a run that has ended stay armed."
-MODULE = "fusee.engine.core"
+MODULE = "fusee.engine.lifecycle"
 FRAGMENT = """\
-        for position in list(run.timers):
-            self.disarm_timer(run, position)
+    for position in list(run.timers):
+        core.disarm_timer(run, position)
 """
 INSTEAD = """\
-        run.timers = {}
+    run.timers = {}
 """
 LEVEL = "full"
 SCENARIO = "timers_end_with_their_run"

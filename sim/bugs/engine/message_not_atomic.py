@@ -1,10 +1,11 @@
 DESCRIPTION = "What a run sends is appended beside its own records, not with them."
-MODULE = "fusee.engine.append"
+MODULE = "fusee.engine.core"
 FRAGMENT = """\
-        return core.append_together(parts)
+                self.append_together(parts)
 """
 INSTEAD = """\
-        return [core.append(run, records, marks) for run, records, marks in parts][-1]
+                for part in parts:
+                    self.append(*part)
 """
 LEVEL = "full"
 SCENARIO = "messages_are_whole"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A message to another run is recorded, and the run that waits for it is not told."
-MODULE = "fusee.engine.append"
-FRAGMENT = "        messages.offer(core, receiver, message.name)"
+MODULE = "fusee.engine.ops.message"
+FRAGMENT = "        offer(core, receiver, message.name)"
 INSTEAD = "        pass"
 LEVEL = "full"
 SCENARIO = "messages_wake_their_reader"

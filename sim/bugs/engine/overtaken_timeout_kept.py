@@ -3,7 +3,7 @@ DESCRIPTION = (
 )
 MODULE = "fusee.engine.ops.wait"
 FRAGMENT = """\
-    step.forget_arrived(core, run, waiter.position)
+    forget_arrived(core, run, waiter.position)
 """
 INSTEAD = ""
 LEVEL = "full"

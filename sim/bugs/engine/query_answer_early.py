@@ -1,5 +1,5 @@
 DESCRIPTION = "A query answers from the state in memory, durable or not."
-MODULE = "fusee.engine.commands.messages"
+MODULE = "fusee.engine.commands.query"
 FRAGMENT = "        core.gate.when(run.last_ticket, reply, answer)"
 INSTEAD = "        reply(answer)"
 LEVEL = "full"

@@ -1,6 +1,6 @@
 DESCRIPTION = "An engine whose store was exchanged goes on with the runs that it knew (C-13)."
-MODULE = "fusee.engine.roles"
-FRAGMENT = "        self._core.table.begin_anew(index)\n"
+MODULE = "fusee.engine.scheduler"
+FRAGMENT = "        self.core.table.begin_anew(index)\n"
 INSTEAD = ""
 LEVEL = "cluster"
 SCENARIO = "a_replica_behind_all_logs_takes_a_store"

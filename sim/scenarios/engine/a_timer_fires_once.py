@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context, Signal
-from fusee.engine.due_timers import fire_timers
-from fusee.engine.turns import run_turns
+from fusee.engine.lifecycle import reload
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
@@ -35,7 +34,7 @@ class Unseen:
         core, loop = client.engine.life.core, asyncio.get_running_loop()
         run = core.table.latest("one")
         client.block(20)
-        loop.call_soon(_unload_in_between, core, run)
+        loop.call_soon(_unload_in_between, client.engine.life.scheduler, run)
         client.expect(await client.result("one"), "awake", "the result")
 
 
@@ -58,25 +57,27 @@ class Overtaken:
         run = core.table.latest("one")
         client.block(20)
         signal = asyncio.ensure_future(client.signal("one", word, "word", "1"))
-        loop.call_soon(_unload_behind_the_signal, core, run)
+        loop.call_soon(_unload_behind_the_signal, client.engine.life.scheduler, run)
         await signal
         client.expect(await client.result("one"), "word", "the result")
 
 
-def _unload_behind_the_signal(core: Any, run: Any) -> None:
+def _unload_behind_the_signal(scheduler: Any, run: Any) -> None:
     """Unload the run between the turn that hands over the signal and that of the timeout."""
-    fire_timers(core, 1)
-    run_turns(core, 1)
-    core.reload(run)
+    core = scheduler.core
+    scheduler.fire_timers(1)
+    scheduler.run_turns(1)
+    reload(core, run)
 
 
-def _unload_in_between(core: Any, run: Any) -> None:
+def _unload_in_between(scheduler: Any, run: Any) -> None:
     """Unload the run when its timer has fired, and again when its replay is done: twice unseen."""
+    core = scheduler.core
     for _ in range(2):
-        fire_timers(core, 1)
-        core.reload(run)
+        scheduler.fire_timers(1)
+        reload(core, run)
         while run.program is None or run.program.machine.replaying:
-            run_turns(core, 1)
+            scheduler.run_turns(1)
 
 
 def play(play: EngineHarness) -> None:

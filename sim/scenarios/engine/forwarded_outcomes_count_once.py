@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from fusee.engine.commands import messages
+from fusee.engine.commands import signal as signal_command
+from fusee.engine.lifecycle import reload
 from fusee.engine.outcome_transfer import accept, pending_attempts
 from fusee.wire.calls import StepOutcome
 from sim.harness.roles import RoleHarness
@@ -37,7 +38,7 @@ async def the_step_has_its_outcome(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.calls[0].give("own")
     await jobs.call(2)
     core = one.engine.life.core
-    core.reload(core.table.open_runs()[0])  # Only the journal knows of it now.
+    reload(core, core.table.open_runs()[0])  # Only the journal knows of it now.
     appended = one.appended
     accept(core, [offer])
     jobs.expect(one.appended, appended, "the last ticket")
@@ -62,7 +63,7 @@ async def the_input_differs(jobs: Jobs, one: Seat, two: Seat) -> None:
 
 async def it_comes_twice(jobs: Jobs, one: Seat, two: Seat) -> None:
     offer, core = offer_for(one), one.engine.life.core
-    core.reload(core.table.open_runs()[0])
+    reload(core, core.table.open_runs()[0])
     accept(core, [offer, offer])
     await jobs.expect_result(one, "offered")
 
@@ -74,7 +75,7 @@ async def the_own_copy_waits_at_the_gate(jobs: Jobs, one: Seat, two: Seat) -> No
     core = one.engine.life.core
     offer = offer_for(one)
     jobs.stop_commits()
-    messages.signal(core, "run", 1, "unread", "id", b"")  # The retry waits for this record.
+    signal_command.signal(core, "run", 1, "unread", "id", b"")  # The retry waits for this record.
     jobs.group.skip()
     await jobs.until(lambda: len(core.gate))
     accept(core, [offer])

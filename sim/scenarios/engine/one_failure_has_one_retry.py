@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context
-from fusee.engine.due_timers import fire_timers
+from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import step_failed
-from fusee.engine.turns import run_turns
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed
 
@@ -47,23 +46,26 @@ class Retried:
         await client.start(self.pays, "one")
         core = client.engine.life.core
         await client.until(lambda: self.has_slept)
-        asyncio.get_running_loop().call_soon(_fail_in_replay, core, core.table.latest("one"))
+        asyncio.get_running_loop().call_soon(
+            _fail_in_replay, client.engine.life.scheduler, core.table.latest("one")
+        )
         await client.result("one")
         client.expect(self.attempts, [1, 2], "the attempts")
 
 
-def _fail_in_replay(core: Any, run: Any) -> None:
+def _fail_in_replay(scheduler: Any, run: Any) -> None:
     """Let the retry be due before the replay ends, and its gate open after that."""
-    core.reload(run)
-    run_turns(core, 1)
+    core = scheduler.core
+    reload(core, run)
+    scheduler.run_turns(1)
     assert run.program.machine.replaying
     now_us = core.log.now_us()
     failure = encode_failure(TimeoutError())
     failed = AttemptFailed(1, 1, now_us, failure, due_us=now_us, first_started_us=now_us)
     step_failed(core, run, run.in_flight[1], failed)
-    fire_timers(core, 1)
-    run_turns(core, 1)
-    fire_timers(core, 1)
+    scheduler.fire_timers(1)
+    scheduler.run_turns(1)
+    scheduler.fire_timers(1)
 
 
 def play(play: EngineHarness) -> None:

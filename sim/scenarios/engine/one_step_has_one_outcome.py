@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context
-from fusee.engine.turns import run_turns
+from fusee.engine.lifecycle import reload, unload
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
@@ -48,18 +48,19 @@ class GivenUp:
         core, loop = client.engine.life.core, asyncio.get_running_loop()
         run = core.table.latest("one")
         await client.until(lambda: self.is_cancelled)
-        loop.call_soon(core.unload, run)
+        loop.call_soon(unload, core, run)
         await client.until(lambda: not run.in_flight)
-        loop.call_soon(_unload_in_between, core, run)
+        loop.call_soon(_unload_in_between, client.engine.life.scheduler, run)
         client.expect(await client.result("one"), "gave up", "the result")
 
 
-def _unload_in_between(core: Any, run: Any) -> None:
+def _unload_in_between(scheduler: Any, run: Any) -> None:
     """Unload the run between the turn that cancels its step again and its next one."""
-    core.reload(run)
+    core = scheduler.core
+    reload(core, run)
     while run.program is None or run.program.machine.replaying:
-        run_turns(core, 1)
-    core.reload(run)
+        scheduler.run_turns(1)
+    reload(core, run)
 
 
 def play(play: EngineHarness) -> None:

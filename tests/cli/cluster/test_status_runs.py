@@ -58,7 +58,7 @@ async def test_a_deploy_that_drops_a_version_degrades_the_group_until_it_is_fixe
         engine = group.engines[await group.primary()]
         await engine.start(order_1, "parked")
         core = engine.life.core
-        core.parking.park(core.table.latest("parked"))
+        engine.life.scheduler.parking.park(core.table.latest("parked"))
         await engine.start(order_1, "awake")
         assert await until_status([], {"open": 2, "held": {}}) == "healthy"
 

@@ -7,8 +7,8 @@ import gc
 
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.residency.park import COMING_MAX
-from fusee.engine.residency.takeover import is_coming
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import assemble_memory
@@ -106,7 +106,7 @@ async def test_however_many_runs_are_due_at_once_few_are_replayed_at_a_time() ->
         async with asyncio.timeout(60):
             while core.table.open_count:
                 await asyncio.sleep(0)
-                most = max(most, sum(map(is_coming, core.table.open_runs())))
+                most = max(most, sum(map(is_loading, core.table.open_runs())))
 
         assert 0 < most <= COMING_MAX
 
@@ -120,13 +120,13 @@ async def test_a_run_whose_time_has_come_stays_for_its_turn() -> None:
     async with opened(sleeps) as world:
         run = await world.engine.start(sleeps, "a")
         await world.settle()
-        parking = world.core.parking
+        parking = world.scheduler.parking
         parking.begin_pass()
-        parking.look(1)  # Now it has rested since a pass.
+        parking.scan(1)  # Now it has rested since a pass.
         world.clock.now_us += 10_000_000
 
         parking.begin_pass()
-        parking.look(1)
+        parking.scan(1)
 
         assert world.run_of("a").program is not None
         await world.finish(run.result())
@@ -143,7 +143,7 @@ async def test_few_of_the_runs_that_are_due_soon_cost_memory() -> None:
     surroundings = Environment(clock=clock, park_after_s=0.0)
     async with Engine(assemble_memory, Registry([naps]), surroundings=surroundings) as engine:
         core = engine.life.core
-        core.parking.window_runs_max = 10
+        engine.life.scheduler.parking.window_runs_max = 10
         async with asyncio.timeout(300):
             for number in reversed(range(100)):
                 await engine.start(naps, f"{number}", number)

@@ -174,7 +174,7 @@ async def test_what_runs_weigh_is_what_they_take() -> None:
                 gc.collect()
                 before = tracemalloc.get_traced_memory()[0]
                 for run in core.table.open_runs():
-                    core.parking.park(run)
+                    engine.life.scheduler.parking.park(run)
                 while core.table.open_runs():
                     await crowd.turn()
                 gc.collect()

@@ -10,6 +10,7 @@ import pytest
 import fusee
 from fusee import Backlogged, Context, RunNotFound, Signal, WorkflowFinished, workflow
 from fusee.base.limits import UNREAD_SIGNALS_MAX
+from fusee.engine.commands.signal import signal
 from fusee.record.kinds import SignalReceived
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import HeldLog, opened
@@ -232,8 +233,6 @@ async def test_a_run_with_too_many_unread_signals_refuses_more_until_it_reads() 
 
 def world_signal(world: Any, i: int) -> None:
     """Signal without a wait for its ack: 10,000 of those are not this test's subject."""
-    from fusee.engine.commands.messages import signal
-
     signal(world.core, "w", None, "flood", f"s{i}", b"1")
 
 

@@ -10,8 +10,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.engine.due_timers import fire_timers
-from fusee.engine.turns import run_turns
+from fusee.engine.lifecycle import reload
 from fusee.record.kinds import Completed, Outcome
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import World, opened
@@ -41,10 +40,10 @@ async def times_out(ctx: Context) -> str:
 def leave_between_firing_and_turn(world: World) -> None:
     """Fire what is due, and take the run out of memory before its turn; then bring it back."""
     run, loop = world.run_of("w"), asyncio.get_running_loop()
-    fire_timers(world.core, 64)
-    world.core.reload(run)
+    world.scheduler.fire_timers(64)
+    reload(world.core, run)
     while run.program is None or run.program.machine.replaying:
-        assert run_turns(world.core, 1) == 1
+        assert world.scheduler.run_turns(1) == 1
     _set_running_loop(loop)  # As the pump does: turns leave the loop of their run current.
 
 
@@ -70,9 +69,9 @@ async def leave_behind_the_signal(world: World, sending: Coroutine[Any, Any, Any
     loop = asyncio.get_running_loop()
     signal = asyncio.create_task(sending)
     await asyncio.sleep(0)  # The signal is there, and the pump has not turned.
-    fire_timers(world.core, 64)
-    assert run_turns(world.core, 1) == 1
-    world.core.reload(world.run_of("w"))
+    world.scheduler.fire_timers(64)
+    assert world.scheduler.run_turns(1) == 1
+    reload(world.core, world.run_of("w"))
     _set_running_loop(loop)
     await signal
 

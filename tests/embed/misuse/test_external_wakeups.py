@@ -72,8 +72,8 @@ def test_it_is_held_too_if_it_is_asked_something_or_about_to_leave_memory(is_ask
                     await run.query(state)
             else:
                 for _ in range(2):  # Only whoever has had no turn since the first leaves.
-                    world.core.parking.begin_pass()
-                    world.core.parking.look(1)
+                    world.scheduler.parking.begin_pass()
+                    world.scheduler.parking.scan(1)
             assert (await run.describe()).held == "nondeterminism"
 
     claim()

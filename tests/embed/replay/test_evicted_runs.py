@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
+from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import Held, RunState
 from fusee.record.kinds import AnyRecord
 from tests.support import steps
@@ -78,7 +79,7 @@ async def lives(*evicted_before: int) -> tuple[list[AnyRecord], Any]:
         for number, event in enumerate(EVENTS):
             run = world.core.table.latest("w")
             if number in evicted_before and isinstance(run, RunState):
-                world.core.reload(run)  # It comes back by replay, and the event meets that.
+                reload(world.core, run)  # It comes back by replay, and the event meets that.
             await happens(world, event)
         return world.records(), await world.engine.get(busy, "w").result()
 

@@ -65,7 +65,7 @@ async def fall_asleep(directory: Path, clock: StillClock, parked: range) -> None
         core = engine.life.core
         for run in core.table.open_runs():
             if int(run.workflow_id[1:]) in parked and not run.is_parked:
-                core.parking.park(run)
+                engine.life.scheduler.parking.park(run)
     asleep.clear()
     clock.now_us += DAY_US
 
@@ -82,7 +82,7 @@ async def test_the_order_depends_neither_on_journals_nor_on_parking(
 
     async with engine_on(tmp_path, clock) as engine:
         await until(lambda: len(woken) == RUNS)
-        assert engine.life.core.waking is None
+        assert engine.life.scheduler.takeover is None
 
     assert woken == list(range(RUNS))
 

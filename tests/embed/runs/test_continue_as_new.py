@@ -20,8 +20,9 @@ from fusee.base.errors import (
 )
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX
 from fusee.embed.engine import Engine
-from fusee.engine.commands import messages
+from fusee.engine.commands import signal as signal_command
 from fusee.engine.describe import RunStatus
+from fusee.engine.ops.wait import signals_of
 from fusee.engine.run_state import Finished
 from fusee.record.kinds import Closed, Continues, SignalReceived, Started
 from tests.support.aio import in_loop
@@ -171,7 +172,7 @@ async def test_a_signal_that_comes_before_the_older_ones_have_moved_is_read_afte
         await world.finish(large_words(world.engine))
     (cut, *_) = [n for n, t in enumerate(world.log, 1) if Continues in map(type, _records(t))]
     async with opened(late_reader, log=world.log[:cut]) as world:
-        messages.signal(world.core, "w", None, "word", "new", b'"n"')
+        signal_command.signal(world.core, "w", None, "word", "new", b'"n"')
         assert [type(r) for r in _records(world.log[-1])] == [SignalReceived]
 
         await world.engine.get(late_reader, "w").signal(other, "2", signal_id="2")
@@ -188,7 +189,7 @@ async def test_unread_signals_are_bounded_in_bytes_too() -> None:
     async with opened(late_reader) as world:
         await world.engine.start(late_reader, "w", 1)
         await world.settle()
-        signals = messages.signals_of(world.core, world.run_of("w"))
+        signals = signals_of(world.core, world.run_of("w"))
         signals.unread_bytes = UNREAD_SIGNALS_BYTES_MAX - 3
         with pytest.raises(Backlogged, match="64 MiB of unread signals; it must read some first"):
             await world.engine.get(late_reader, "w").signal(word, "ab")

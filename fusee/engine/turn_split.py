@@ -11,36 +11,38 @@ which the sender knows that it was sent, so neither survives without the other.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import GROUP_BYTES_MAX, ID_BYTES_MAX
-from fusee.engine.commands import messages
 from fusee.record.group import DESCRIBES, encode_records
 from fusee.record.kinds import Completed
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import AnyRecord, SignalReceived
 
 HEAD_BYTES_MAX = ID_BYTES_MAX + 64
 CHUNK_BYTES_MAX = GROUP_BYTES_MAX - 2 * HEAD_BYTES_MAX
 
 
 Part = tuple["RunState", "list[AnyRecord]", int]
+"""One group: its run, its records and its marks."""
+Messages = Mapping[int, tuple["RunState", "SignalReceived"]]
+"""The receiver and its record, by the position of the message in the sender's journal."""
 
 
-def append_turn(core: Core, run: RunState, records: list[AnyRecord], marks: int) -> Ticket:
-    """Append a turn, together with what it sends to other runs.
+def split_turn(
+    run: RunState, records: Sequence[AnyRecord], marks: int, sent: Messages
+) -> Iterator[list[Part]]:
+    """Yield the groups of a turn, one list for each ticket.
 
-    Of several groups the last one has the marks. Any of them may hold what `DESCRIBES` tells of.
+    The last group of the run gets all of `marks`. The earlier ones get `DESCRIBES`, because any of
+    them may hold the record that it announces.
     """
     described = marks & DESCRIBES
-    sent = {position: (receiver, record) for position, receiver, record in run.outbox}
-    run.outbox.clear()
     parts: list[Part] = [(run, [], described)]
     size = 0
     for record in records:
@@ -49,7 +51,7 @@ def append_turn(core: Core, run: RunState, records: list[AnyRecord], marks: int)
             more.append(sent[record.position])
         more_size = sum(len(encode_records([item])) + HEAD_BYTES_MAX for _, item in more)
         if size + more_size > CHUNK_BYTES_MAX and size:
-            _append(core, parts)
+            yield parts
             parts = [(run, [], described)]
             size = 0
         size += more_size
@@ -59,14 +61,4 @@ def append_turn(core: Core, run: RunState, records: list[AnyRecord], marks: int)
             else:
                 parts.append((receiver, [item], 0))
     parts[0] = (run, parts[0][1], marks)
-    ticket = _append(core, parts)
-    for receiver, message in sent.values():
-        messages.offer(core, receiver, message.name)
-    return ticket
-
-
-def _append(core: Core, parts: Sequence[Part]) -> Ticket:
-    if len(parts) > 1:
-        return core.append_together(parts)
-    run, records, marks = parts[0]
-    return core.append(run, records, marks)
+    yield parts

@@ -1,0 +1,84 @@
+"""Answer queries from the state of a run's code.
+
+A query writes nothing. Its answer leaves the process, so it waits at the gate until the state that
+it read is committed. A closed run is replayed in a temporary copy.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import RunHeld
+from fusee.base.ids import ShardId
+from fusee.engine.lifecycle import hold_woken, reload
+from fusee.engine.lookup import not_found
+from fusee.engine.run_state import Finished, RunState
+from fusee.record.group import decode_journal, encode_records
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.core import Core
+
+
+def query(
+    core: Core,
+    workflow_id: str,
+    ordinal: int | None,
+    name: str,
+    payload: bytes,
+    reply: Callable[[Any], None],
+) -> None:
+    """Answer with bytes or an exception through `reply`, once the state read is committed."""
+    found = core.table.follow(workflow_id, ordinal)
+    if found is None:
+        error = not_found(core.table, workflow_id, ordinal)
+        core.gate.when(core.log.appended, reply, error)
+        return
+    if isinstance(found, RunState) and found.is_open:
+        run = found
+    else:
+        run = view_of(core, found)
+    if run.held is not None:
+        core.gate.when(run.last_ticket, reply, RunHeld(run.held.text, run.held.reason))
+        return
+    run.queries.append((name, payload, reply))
+    if run.program is not None and run.program.machine.history is None:
+        answer_queries(core, run)
+    else:
+        core.queue(run)
+
+
+def view_of(core: Core, closed: RunState | Finished) -> RunState:
+    """Return a copy of a closed run that can be replayed to be asked something."""
+    view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None)
+    view.closed_status = closed.closed_status
+    if isinstance(closed, Finished):
+        view.groups = [encode_records(turn) for turn in decode_journal(closed.journal)]
+        view.last_ticket = core.gate.committed
+    else:
+        view.groups = list(closed.groups)
+        view.last_ticket = closed.last_ticket
+    view.viewing = True
+    return view
+
+
+def answer_queries(core: Core, run: RunState) -> None:
+    """Answer what waits, from the state the code is in now."""
+    program = run.program
+    assert program is not None, "only loaded code answers"
+    if program.woken:
+        hold_woken(core, run, program)
+        return
+    waiting, run.queries = run.queries, []
+    for index, (name, payload, reply) in enumerate(waiting):
+        if program.spoiled:
+            run.queries = waiting[index:]
+            break
+        try:
+            answer: Any = program.query(name, payload)
+        except Exception as error:  # A handler may raise anything; it is the caller's answer.
+            answer = error
+        core.gate.when(run.last_ticket, reply, answer)
+    if program.spoiled:
+        reload(core, run)

@@ -1,0 +1,99 @@
+"""Signals in, queries out.
+
+A signal is recorded when it is accepted and handed to the oldest waiter of its name, one
+signal to one waiter. It is deduplicated by `signal_id` for the life of the run and never
+lost: what nobody waits for stays unread. A query writes nothing, but its answer leaves the
+process, so the answer waits until the state it read is committed.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.lookup import SignalRefusal, find_open, ticket_of
+from fusee.engine.ops.continue_as_new import signals_in, was_read_before
+from fusee.engine.ops.wait import next_signal, offer, signals_of
+from fusee.engine.run_state import Finished, RunState
+from fusee.record.codec.exact import is_same_payload
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.run_table import RunTable
+
+
+RUNS_SINCE_MAX = 100
+"""So many runs are asked for a signal that comes again: its sender may have known of none."""
+
+
+class SignalAccepted:
+    """How a signal was taken: its ticket, and whether its ID was known with another payload."""
+
+    __slots__ = ("input_differs", "ticket")
+
+    def __init__(self, ticket: Ticket, input_differs: bool = False) -> None:
+        self.ticket = ticket
+        self.input_differs = input_differs
+
+
+def signal(
+    core: Core,
+    workflow_id: str,
+    ordinal: int | None,
+    name: str,
+    signal_id: str,
+    payload: bytes,
+    since: int = 0,
+) -> SignalAccepted:
+    """Record a signal. Raises `SignalRefusal`; nothing is appended then.
+
+    A signal that comes again is acknowledged again, also by a run that has finished meanwhile:
+    its sender lost our first answer, and a refusal would say that the signal was lost. `since` is
+    the newest run when it was sent first: whichever has taken it, no later one does (CA-7).
+    """
+    if since and ordinal is None:
+        for earlier in _runs_since(core.table, workflow_id, since):
+            past = _was_received(earlier, signal_id, payload)
+            if past is not None:
+                return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
+    try:
+        run = find_open(core, workflow_id, ordinal)
+    except SignalRefusal:
+        ended = core.table.follow(workflow_id, ordinal)
+        past = None if ended is None else _was_received(ended, signal_id, payload)
+        if ended is None or past is None:
+            raise
+        return SignalAccepted(ticket_of(core, ended), input_differs=not past)
+    signals = signals_of(core, run)
+    known = signals.ids.get(signal_id)
+    if known is None:
+        past = was_read_before(run, signal_id, payload)
+    else:
+        past = is_same_payload(known, payload, run.facts().format_level)
+    if past is not None:
+        return SignalAccepted(run.last_ticket, input_differs=not past)
+    record = next_signal(core, run, signals, name, signal_id, payload, sender="")
+    signals.add(record)
+    ticket = core.append(run, [record])
+    core.wake()
+    offer(core, run, name)
+    return SignalAccepted(ticket)
+
+
+def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | Finished]:
+    """Yield the runs of an ID before the newest, from that one back to `since`."""
+    last = table.last_ordinal(workflow_id)
+    for ordinal in range(last - 1, max(since, last - RUNS_SINCE_MAX) - 1, -1):
+        run = table.find(workflow_id, ordinal)
+        if run is not None:
+            yield run
+
+
+def _was_received(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
+    """Say whether an ended run has received a signal: None is no, else whether it was equal."""
+    for signal in signals_in(run)[0].values():
+        if signal.signal_id == signal_id:
+            return is_same_payload(signal.payload, payload, run.facts().format_level)
+    return was_read_before(run, signal_id, payload)

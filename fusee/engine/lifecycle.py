@@ -1,0 +1,146 @@
+"""Unload, reload and hold the code of a run.
+
+Unloading removes a run's coroutines from memory without running their effects; replay brings them
+back. Holding a run unloads it and keeps it unloaded, because its code or journal has a problem.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
+from fusee.engine.core import WARNING
+from fusee.engine.inbox import clear_inbox, keep_arrived
+from fusee.engine.run_state import Held
+from fusee.journal.history import DamagedJournal
+from fusee.journal.texts import woken_from_outside
+
+if TYPE_CHECKING:
+    from fusee.base.errors import CodeError
+    from fusee.engine.core import Core
+    from fusee.engine.program import Program
+    from fusee.engine.run_state import RunState
+
+HELD_TOLD_MAX = 20
+"""So many runs that cannot move are told of by name within an hour: a deploy may hold all."""
+
+
+HOUR_US = 3_600_000_000
+
+
+def unload(core: Core, run: RunState) -> None:
+    """Take the code of a run out of memory. Nothing is recorded, no effect of it runs."""
+    program, run.program = run.program, None
+    if program is not None and (refused := program.evict()):
+        _tell_unwilling(core, run, refused)
+    _forget(core, run)
+
+
+def detach(core: Core, run: RunState) -> None:
+    """Do the same, but unwind the code later, in `unwind_some`: until then it is inert."""
+    program, run.program = run.program, None
+    if program is not None:
+        core.detached.append((run, program))
+    _forget(core, run)
+
+
+def unwind_some(core: Core, programs_max: int) -> bool:
+    """Unwind some of the code that was detached; return whether there is more."""
+    for _ in range(min(programs_max, len(core.detached))):
+        run, program = core.detached.popleft()
+        _tell_unwilling(core, run, program.evict())
+    return bool(core.detached)
+
+
+def _forget(core: Core, run: RunState) -> None:
+    """Forget what only the code of a run needs."""
+    for position in list(run.timers):
+        core.disarm_timer(run, position)
+    if run.inbox:
+        clear_inbox(core, run)
+    if run.outbox:
+        _withdraw_messages(run)
+    run.signals = None
+    run.attempts = {}
+    run.finishing = False
+
+
+def reload(core: Core, run: RunState) -> None:
+    """Take the code of a run out of memory and bring it back by replay."""
+    keep_arrived(core, run)
+    unload(core, run)
+    core.queue(run)
+
+
+def hold(core: Core, run: RunState, held: Held) -> None:
+    """The run cannot move. It is not failed, and uses no CPU until something changes."""
+    keep_arrived(core, run)
+    run.held = held
+    unload(core, run)
+    if core.meter is not None:
+        core.meter.hold_count += 1
+    waiting, run.queries = run.queries, []
+    for _, _, reply in waiting:
+        core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
+    if run.is_open and not held.is_meant:
+        _tell_held(core, run, held)
+
+
+def hold_woken(core: Core, run: RunState, program: Program) -> None:
+    """Hold a run whose code something else has woken than what its journal knows (J-7)."""
+    machine, source = program.machine, program.rest().source
+    hold_for(core, run, woken_from_outside(machine.facts, machine.position, source))
+
+
+def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | DamagedJournal) -> None:
+    """Hold a run for an error of its code or its journal."""
+    if isinstance(error, NonDeterminism):
+        reason = "nondeterminism"
+    elif isinstance(error, DamagedJournal):
+        reason = "damaged-journal"
+    else:
+        reason = "decode" if isinstance(error, PayloadError) else "journal-full"
+    hold(core, run, Held(reason, str(error)))
+
+
+def _withdraw_messages(sender: RunState) -> None:
+    """Undo what a turn that is not recorded has staged for other runs."""
+    while sender.outbox:
+        _, receiver, record = sender.outbox.pop()
+        if receiver.signals is not None:
+            receiver.signals.take_back(record)
+
+
+def is_loading(run: RunState) -> bool:
+    """Whether a run is on its way back: its replay goes on by itself."""
+    program = run.program
+    if program is None:
+        return run.queued and run.is_open
+    return program.machine.history is not None
+
+
+def _tell_unwilling(core: Core, run: RunState, names: list[str]) -> None:
+    """Count and log the tasks of a run that refused to unwind."""
+    for name in names:
+        core.unwilling += 1
+        if core.unwilling.bit_count() == 1:  # Powers of two: it can happen at every parking.
+            text = (
+                f"workflow task {run.key} {name} refused to unwind and was left behind, as"
+                f" number {core.unwilling}; their memory is lost. Let `except BaseException`"
+                " and a bare `except` raise again"
+            )
+            core.say([(WARNING, text)])
+
+
+def _tell_held(core: Core, run: RunState, held: Held) -> None:
+    """Log that a run is held. A caller that waits for its result gets no error."""
+    now_us = core.log.now_us()
+    if now_us >= core.held_until_us:
+        core.held_told, core.held_until_us = 0, now_us + HOUR_US
+    core.held_told += 1
+    if core.held_told > HELD_TOLD_MAX:
+        return
+    text = f"run {run.key} is held ({held.reason}): {held.text}"
+    if core.held_told == HELD_TOLD_MAX:
+        text += "\n  If more runs are held, `fusee runs list --status held` names them"
+    core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

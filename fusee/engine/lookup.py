@@ -1,0 +1,67 @@
+"""Find the run that a request refers to, or build the refusal."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import RunNotFound, WorkflowFinished
+from fusee.engine.run_state import Finished
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    from fusee.base.errors import FuseeError
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.engine.run_table import RunTable
+
+
+class SignalRefusal(Exception):
+    """A call was refused: `error` for the caller, once everything up to `ticket` is committed."""
+
+    def __init__(self, error: FuseeError, ticket: Ticket) -> None:
+        super().__init__(error)
+        self.error = error
+        self.ticket = ticket
+
+
+def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotFound:
+    """Return the error for an ID that was never used, or has no such run any more."""
+    if ordinal is not None and table.find(workflow_id, ordinal) is not None:
+        kept = table.newest_of_chain(workflow_id, ordinal)
+        if kept is not None and kept.closed_status is Status.CONTINUED:
+            ordinal = kept.ordinal + 1  # The run of the handle is there, but not where it leads.
+    last = table.last_ordinal(workflow_id)
+    if 0 < (ordinal or last) <= last:
+        gone = ordinal or last
+        text = f"run {workflow_id}/{gone} is gone: it was deleted, or its retention was over"
+        return RunNotFound(text, gone)
+    if ordinal is None:
+        return RunNotFound(f"no run has the ID {workflow_id!r}")
+    return RunNotFound(f"there is no run {ordinal} of the ID {workflow_id!r}")
+
+
+def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
+    """Return the open run of an ID. Raises `SignalRefusal` when there is none."""
+    run = core.table.follow(workflow_id, ordinal)
+    if run is None:
+        raise SignalRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
+    if isinstance(run, Finished) or not run.is_open:
+        raise SignalRefusal(
+            WorkflowFinished(f"run {workflow_id}/{run.ordinal} has finished; it takes no messages"),
+            ticket_of(core, run),
+        )
+    return run
+
+
+def ticket_of(core: Core, run: RunState | Finished) -> Ticket:
+    """Return what an answer that tells of the run depends on."""
+    return core.gate.committed if isinstance(run, Finished) else run.last_ticket
+
+
+def committed_ordinal(core: Core, workflow_id: str) -> int:
+    """Return a late run of an ID that nothing takes back, without reading it; 0 for none."""
+    run = core.table.remembered(workflow_id)
+    if run is not None and ticket_of(core, run) <= core.gate.committed:
+        return run.ordinal
+    return core.table.index.last_ordinal(workflow_id)

@@ -1,0 +1,46 @@
+"""Messages: signals that one run sends to another.
+
+A message is atomic. The receiver's record shares a ticket with the sender's record of the outcome,
+so a crash keeps both or neither.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.lookup import SignalRefusal, find_open
+from fusee.engine.ops.wait import next_signal, offer, signals_of
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.record.kinds import AnyRecord
+
+
+def stage(
+    core: Core, sender: RunState, position: int, target_id: str, name: str, payload: bytes
+) -> None:
+    """A run signals another one: the record joins the sender's atomic group.
+
+    Raises the error that the sending code shall see; nothing is staged then.
+    """
+    try:
+        receiver = find_open(core, target_id, None)
+        signals = signals_of(core, receiver)
+        signal_id = f"{sender.key}/{position}"
+        record = next_signal(core, receiver, signals, name, signal_id, payload, sender.key)
+    except SignalRefusal as refused:
+        raise refused.error from None
+    signals.add(record)
+    sender.outbox.append((position, receiver, record))
+
+
+def append_with_messages(core: Core, run: RunState, records: list[AnyRecord], marks: int) -> Ticket:
+    """Append a turn together with the messages that it staged, then notify their receivers."""
+    sent = {position: (receiver, record) for position, receiver, record in run.outbox}
+    run.outbox.clear()
+    ticket = core.append_split(run, records, marks, sent)
+    for receiver, message in sent.values():
+        offer(core, receiver, message.name)
+    return ticket

@@ -1,0 +1,161 @@
+"""The top of the engine: run ready turns, fire due timers, and decide which runs are loaded.
+
+The scheduler does nothing by itself. The runtime calls `fire_timers` and `run_turns` in each
+iteration of the application's loop, and opens the gate when the log commits.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.limits import BLOCKED_TURNS_MAX
+from fusee.engine.lifecycle import hold, hold_woken
+from fusee.engine.residency.park import RunParker
+from fusee.engine.residency.resume import ActiveRunLoader
+from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.run_state import Held
+from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION
+from fusee.engine.turns import deliver, load, replay_one, timer_fired
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.core import Core
+    from fusee.engine.residency.timer_index import TimerIndex
+    from fusee.engine.run_index import RunIndex
+    from fusee.engine.run_state import RunState
+
+BLOCKED_LOOP = "blocked-loop"
+
+
+class Scheduler:
+    """Drives one `Core`. Not thread-safe: use it on the core's thread."""
+
+    __slots__ = ("_loader", "core", "parking", "takeover")
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.parking = RunParker(core)
+        self.takeover: TakeoverReplay | None = None
+        """Set from the start of a reign until the runs that it inherited are replayed."""
+        self._loader = ActiveRunLoader(core.table)
+
+    def run_turns(self, turns_max: int, after_turn: Callable[[], None] | None = None) -> int:
+        """Run at most `turns_max` ready turns, round-robin over runs; return how many ran.
+
+        No turn runs while the log is full, because its records would pile up in memory (DR-6).
+        `after_turn` is called after each turn, so that a writer thread can take the GIL.
+        """
+        core = self.core
+        ready = core.ready
+        if not ready:
+            return 0
+        core.log.now_us()  # All turns of this call share one time.
+        turns = 0
+        watch, log = core.watch, core.log
+        try:
+            while ready and turns < turns_max and not core.draining and not log.is_full:
+                watch.number += 1  # Before `watch.run` is set: see `TurnMonitor`.
+                run = watch.run = ready.popleft()
+                run.queued = False
+                turns += 1
+                program = run.program
+                if program is None:
+                    if run.held is None and (run.closed_status is None or run.viewing):
+                        load(core, run)
+                elif program.woken:
+                    hold_woken(core, run, program)
+                elif program.machine.history is not None:
+                    replay_one(core, run, program)
+                elif run.inbox:
+                    deliver(core, run, program)
+                if watch.blocked:
+                    _hold_blocking_runs(core)
+                if run.inbox and run.program is not None:
+                    core.queue(run)
+                if after_turn is not None:
+                    after_turn()
+        finally:
+            watch.run = None
+        if self.takeover is not None:
+            self.advance_takeover()
+        return turns
+
+    def fire_timers(self, timers_max: int) -> None:
+        """Fire at most `timers_max` due timers, earliest first."""
+        core, parking, takeover = self.core, self.parking, self.takeover
+        now_us = core.log.now_us()
+        for _ in range(timers_max):
+            key = core.timers.pop_due(now_us)
+            if key is None:
+                break
+            if takeover is not None and takeover.withholds(key):
+                continue
+            if key.position == LOOK_POSITION:
+                parking.look_ahead()
+            elif key.position == PARKED_POSITION:
+                parking.mark_due(key)
+            elif (run := core.table.waiting_for(key)) is not None:
+                del run.timers[key.position]
+                if core.meter is not None:
+                    core.meter.timer_fired(run, key.position, now_us - key.due_us)
+                timer_fired(core, run, key.position)
+        parking.wake_due(in_takeover=takeover is not None)
+        self.advance_takeover()
+
+    # ------------------------------------------------------------ loading inherited runs
+
+    @property
+    def has_stored_runs(self) -> bool:
+        """Whether the run store may hold active runs that have not been loaded yet."""
+        return not self._loader.is_done
+
+    def load_stored_runs(self, runs_max: int) -> None:
+        """Read at most `runs_max` active runs from the store; a primary also replays them."""
+        for run in self._loader.read(runs_max):
+            if self.takeover is not None:
+                self.takeover.queue(run)
+            elif run.program is None and run.held is None:
+                self.core.queue(run)
+        self.advance_takeover()
+
+    def replace_store(self, index: RunIndex) -> None:
+        """Forget all runs and start again from a run store that another replica sent."""
+        self.core.table.begin_anew(index)
+        self._loader = ActiveRunLoader(self.core.table)
+
+    def begin_reign(self, dues: TimerIndex | None) -> None:
+        """Start to replay the open runs. `dues` is None for a standalone engine."""
+        self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
+        self.parking.begin()
+        self.advance_takeover()
+
+    def advance_takeover(self) -> None:
+        """Replay the next inherited runs, and end the takeover when none is left."""
+        if self.takeover is not None and self.takeover.advance():
+            self.takeover = None
+
+    def end_reign(self) -> None:
+        """Stop waking runs and drop all timers: another replica leads."""
+        self.takeover = None
+        self.core.timers.clear()  # Disarming them one by one would double the time of a deposition.
+        self.parking.end()
+
+
+def _hold_blocking_runs(core: Core) -> None:
+    """Count turns that blocked the loop; a run that does so again and again is held."""
+    while core.watch.blocked:
+        run, where = core.watch.blocked.popleft()
+        run.blocked_turns += 1
+        if run.blocked_turns >= BLOCKED_TURNS_MAX and run.is_open and run.held is None:
+            hold(core, run, Held(BLOCKED_LOOP, _blocked_text(run, where)))
+
+
+def _blocked_text(run: RunState, where: str) -> str:
+    at = f", the last time at {where}" if where else ""
+    return (
+        f"the code blocked the event loop in {run.blocked_turns} of its turns{at}\n"
+        f"  held: run {run.key} waits for code that does not block; what it did is recorded\n"
+        "  hint: nothing else in this process runs meanwhile; move what takes long into "
+        "ctx.step(...)"
+    )
