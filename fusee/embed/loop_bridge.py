@@ -236,21 +236,81 @@ class EngineThread:
         self._settled.set()
 
 
+_POOL_MODULES = ("concurrent.futures.thread", "concurrent.futures.process")
 _open_threads: set[EngineThread] = set()
 fork.call_in_child(_open_threads.clear)
 
 
 @functools.cache
 def _install_exit_hook() -> None:
-    """Close the engines that are still open when the main thread ends.
+    """Arrange to close the engines that are still open when the program ends.
 
     `atexit` would be too late: by then Python has shut down its thread pools, so a draining step
     that calls `asyncio.to_thread` or resolves a host name would fail, and that failure would be
     recorded. The pools use the same earlier hook. Hooks run in reverse order, hence the imports.
     """
-    for pools in ("concurrent.futures.thread", "concurrent.futures.process"):
-        importlib.import_module(pools)
-    getattr(threading, "_register_atexit", atexit.register)(_close_all)
+    for name in _POOL_MODULES:
+        importlib.import_module(name)
+    getattr(threading, "_register_atexit", atexit.register)(_on_main_thread_exit)
+
+
+def _on_main_thread_exit() -> None:
+    """Close the open engines: now, or after the last non-daemon thread, which may still use them.
+
+    A new thread waits for the others. This hook must not, because they may in turn be waiting for
+    the main thread or for a later hook.
+    """
+    if not (_open_threads and STARTS_THREADS_AT_EXIT and _application_threads()):
+        _close_all()
+        return
+    shut_down_pools = _take_pool_hooks()
+
+    def finish(*, waits: bool) -> None:
+        while waits and (threads := _application_threads()):
+            threads[0].join()
+        _close_all()
+        for shut_down in shut_down_pools:
+            shut_down()
+
+    if shut_down_pools:
+        with suppress(RuntimeError):  # The system has no thread to spare.
+            wait = functools.partial(finish, waits=True)
+            threading.Thread(target=wait, name="fusee-exit", daemon=False).start()
+            return
+    finish(waits=False)
+
+
+def _application_threads() -> list[threading.Thread]:
+    """Return the other live non-daemon threads, except those that only a pool's shutdown ends."""
+    thread_pools, process_pools = (sys.modules[name] for name in _POOL_MODULES)
+    return [
+        thread
+        for thread in threading.enumerate()
+        if thread.is_alive()
+        and not thread.daemon
+        and thread not in (threading.main_thread(), threading.current_thread())
+        and thread not in getattr(thread_pools, "_threads_queues", ())
+        and thread not in getattr(process_pools, "_threads_wakeups", ())
+    ]
+
+
+def _take_pool_hooks() -> list[Callable[[], object]]:
+    """Disable the exit hooks of the standard pools, and return them in the order to call them.
+
+    Steps need the pools for as long as an engine is open. Python has no public way to postpone
+    their shutdown. If its private list of hooks has an unknown form, the result is empty.
+    """
+    wanted = [getattr(sys.modules[name], "_python_exit", None) for name in _POOL_MODULES]
+    hooks: list[Callable[[], object]] = getattr(threading, "_threading_atexits", [])
+    taken: list[Callable[[], object]] = []
+    for index, hook in enumerate(hooks):
+        # A hook is a `functools.partial` or a closure, depending on the version of Python.
+        cells = getattr(hook, "__closure__", None) or ()
+        wrapped = [getattr(hook, "func", hook), *(cell.cell_contents for cell in cells)]
+        if any(one is function for one in wrapped for function in wanted):
+            taken.insert(0, hook)
+            hooks[index] = lambda: None
+    return taken
 
 
 def _close_all() -> None:

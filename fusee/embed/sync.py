@@ -49,7 +49,7 @@ class SyncEngine:
     def open(self, *, lock_timeout: Duration = 0) -> None:
         """Open the engine on an event loop in a background thread; do nothing if it is open there.
 
-        The engine stays open until `close` is called or the main thread ends.
+        The engine stays open until `close` is called or the last non-daemon thread ends.
 
         lock_timeout: how long to wait if another process has the directory, as the previous worker
             of a web server does during a reload. After that, `DirectoryLocked` is raised.

@@ -261,6 +261,31 @@ def test_a_process_that_ends_without_closing_lets_its_steps_finish(tmp_path: Pat
         assert again == ("began\ndone\n", "")
 
 
+LATE_THREAD = """
+from concurrent.futures import ThreadPoolExecutor
+
+def late():
+    threading.main_thread().join()
+    print(engine.sync.run(job, "late", False))
+
+is_first = False
+idle_pool = ThreadPoolExecutor()
+idle_pool.submit(int).result()
+engine.sync.open()
+threading.Thread(target=late).start()
+"""
+
+
+@pytest.mark.real
+@pytest.mark.skipif(not STARTS_THREADS_AT_EXIT, reason="this Python starts no thread at exit")
+def test_a_thread_that_outlives_the_main_thread_can_still_use_the_engine(tmp_path: Path) -> None:
+    closed = "import atexit; atexit.register(lambda: print(engine.life.core.closing))"
+
+    output = script(tmp_path, LATE_THREAD + closed).communicate(timeout=200)
+
+    assert output == ("began\ndone\nTrue\n", "")
+
+
 @pytest.mark.real
 def test_ctrl_c_ends_the_wait_and_lets_steps_finish(tmp_path: Path) -> None:
     process = script(tmp_path, "with engine: engine.sync.run(job, 'j', False)")
