@@ -6,7 +6,6 @@ the same about the same log.
 
 from __future__ import annotations
 
-import uuid
 from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, cast
@@ -18,27 +17,22 @@ from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.run_state import Finished, RunState, records_of
 from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
-from fusee.journal.texts import operation_text
 from fusee.record.attributes import Attributes
 from fusee.record.codec.exact import plain_payload
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import (
+    OP_TRAITS,
     SCHEDULED_INPUT_DELTA,
     AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
-    Continues,
     Delivered,
-    Described,
-    Drawn,
     Immediate,
     OpKind,
     Outcome,
-    Parked,
     Scheduled,
     SignalReceived,
-    Started,
     Status,
 )
 
@@ -329,9 +323,7 @@ def journal(run: RunState | Finished, *, full_inputs: bool = True) -> list[Journ
                 errors.setdefault(record.position, []).append(_failure_text(record.failure))
             case SignalReceived():
                 signals[record.number] = record
-            case Scheduled() | Drawn() | Described():
-                pass
-            case Started() | Closed() | Parked() | Continues():
+            case _:
                 pass
     operations = {r.position: r for r in records if isinstance(r, Scheduled | Immediate)}
     delta_texts = _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
@@ -371,11 +363,12 @@ def _entry(
     signals: dict[int, SignalReceived],
     delta_texts: dict[int, tuple[str, int | None]],
 ) -> JournalEntry:
-    kind = operation_text(record.op, "").removesuffix("()")
+    kind = OP_TRAITS[record.op].label.removesuffix("()")
     at = instant(record.at_us)
     if isinstance(record, Immediate):
-        value = _drawn_text(record) if isinstance(record, Drawn) else _described_text(record)
-        return JournalEntry(record.position, kind, "", "", value, "value", True, at, 0, 1)
+        return JournalEntry(
+            record.position, kind, record.name, "", record.text(), "value", True, at, 0, 1
+        )
     done = completed.get(record.position)
     failed = errors.get(record.position, [])
     outcome = None if done is None else _outcome_text(done, signals)
@@ -397,25 +390,6 @@ def _entry(
         errors=failed,
         input_base=input_base,
     )
-
-
-def _described_text(record: Described) -> str:
-    """Return what changed, as JSON."""
-    return msgspec.json.encode({n: a and a.shown for n, a in record.changes.items()}).decode()
-
-
-def _drawn_text(record: Drawn) -> str:
-    """Return what the code was given, as JSON; `sdk.activation` says how the bytes become that."""
-    data = record.value
-    match OpKind(record.op):
-        case OpKind.NOW:
-            return f'"{instant(int.from_bytes(data, "big")).isoformat()}"'
-        case OpKind.RANDOM if len(data) == 8:
-            return repr((int.from_bytes(data, "big") >> 11) * 2.0**-53)
-        case OpKind.UUID if len(data) == 16:
-            return f'"{uuid.UUID(bytes=data, version=4)}"'
-        case _:
-            return f'"{data.hex()}"'  # The seed of a run's own generator.
 
 
 def _due_text(record: Scheduled) -> str:

@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import GROUP_BYTES_MAX, ID_BYTES_MAX
-from fusee.record.group import DESCRIBES, encode_records
-from fusee.record.kinds import Completed
+from fusee.record.group import encode_records
+from fusee.record.kinds import IMMEDIATE_MARKS, Completed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -39,11 +39,11 @@ def split_turn(
 ) -> Iterator[list[Part]]:
     """Yield the groups of a turn, one list for each ticket.
 
-    The last group of the run gets all of `marks`. The earlier ones get `DESCRIBES`, because any of
-    them may hold the record that it announces.
+    The last group of the run gets all of `marks`. The earlier ones get its `IMMEDIATE_MARKS`,
+    because any of them may hold the record that such a mark announces.
     """
-    described = marks & DESCRIBES
-    parts: list[Part] = [(run, [], described)]
+    early_marks = marks & IMMEDIATE_MARKS
+    parts: list[Part] = [(run, [], early_marks)]
     size = 0
     for record in records:
         more: list[tuple[RunState, AnyRecord]] = [(run, record)]
@@ -52,7 +52,7 @@ def split_turn(
         more_size = sum(len(encode_records([item])) + HEAD_BYTES_MAX for _, item in more)
         if size + more_size > CHUNK_BYTES_MAX and size:
             yield parts
-            parts = [(run, [], described)]
+            parts = [(run, [], early_marks)]
             size = 0
         size += more_size
         for receiver, item in more:

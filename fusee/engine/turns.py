@@ -17,9 +17,8 @@ from fusee.engine.commands.query import answer_queries, query
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import lift
 from fusee.engine.lifecycle import hold, hold_for, unload
-from fusee.engine.ops import continue_as_new, step
+from fusee.engine.ops import HANDLERS, continue_as_new
 from fusee.engine.ops.message import append_with_messages
-from fusee.engine.ops.step import start_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Held, RunState, Signals, records_of
@@ -32,14 +31,13 @@ from fusee.record.kinds import (
     Closed,
     Completed,
     Delivered,
-    OpKind,
     Outcome,
     Status,
 )
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp, Program
+    from fusee.engine.program import Program
     from fusee.journal.history import History
 
 SIGNAL = Outcome.SIGNAL
@@ -202,10 +200,11 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         core.gate.when(ticket, core.say, program.take_said())
     if program.cancelled:
         for op in program.take_cancelled():
-            step.cancel(core, run, op)
+            HANDLERS[op.kind].cancel(core, run, op)
     called, program.called = program.called, []
     for op in called:
-        step.arm(core, run, op, ticket)
+        if program.pending.get(op.position) is op and not op.cancel_requested:
+            HANDLERS[op.kind].arm(core, run, op, ticket)
     if run.queries:
         answer_queries(core, run)
 
@@ -259,7 +258,7 @@ def _finish_view(core: Core, run: RunState, program: Program) -> None:
 
 def _may_close(core: Core, run: RunState, program: Program) -> bool:
     """Whether nothing that has effects is still under way; else wait for it, bounded."""
-    effects = [op for op in program.pending.values() if _has_effects(op)]
+    effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
     if not effects:
         return True
     assert program.ending is not None
@@ -270,12 +269,8 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
         for op in effects:
             if not op.cancel_requested:
                 op.cancel_requested = True
-                step.cancel(core, run, op)
+                HANDLERS[op.kind].cancel(core, run, op)
     return False
-
-
-def _has_effects(op: PendingOp) -> bool:
-    return op.kind is OpKind.STEP and not op.read_only
 
 
 def close(core: Core, run: RunState, program: Program) -> None:
@@ -305,7 +300,9 @@ def close(core: Core, run: RunState, program: Program) -> None:
 
 
 def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
-    names = [f"'{op.name}'" for op in program.pending.values() if _has_effects(op)]
+    names = [
+        f"'{op.name}'" for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)
+    ]
     if names:
         text = f"{run.key} ended while steps still ran; abandoned: {', '.join(names)}"
         program.said.append((WARNING, text))
@@ -334,12 +331,5 @@ def timer_fired(core: Core, run: RunState, position: int) -> None:
     if position == GRACE_POSITION:
         if program.ending is not None:
             close(core, run, program)
-    elif op is None:
-        return
-    elif op.kind is OpKind.STEP:
-        # A retry: the record of the failed attempt must survive before the next one runs.
-        core.gate.when(run.last_ticket, start_attempt, (core, run, op))
-    else:
-        outcome = Outcome.TIMED_OUT if op.kind is OpKind.WAIT else Outcome.VALUE
-        run.inbox.append(OpResult(position, outcome))
-        core.queue(run)
+    elif op is not None:
+        HANDLERS[op.kind].on_timer(core, run, op)

@@ -12,18 +12,15 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.record.attributes import size_bytes_of
 from fusee.record.kinds import (
+    OP_TRAITS,
     AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
     Continues,
     Delivered,
-    Described,
-    Drawn,
     Immediate,
-    OpKind,
     Outcome,
     Parked,
     Scheduled,
@@ -78,11 +75,6 @@ def _add(history: History, record: AnyRecord) -> None:
     if history.closed is not None:
         raise DamagedJournal(f"{record!r} after the end of the run")
     match record:
-        case Scheduled() | Drawn() | Described():
-            if record.position != history.position_last + 1:
-                raise DamagedJournal(f"position {record.position} after {history.position_last}")
-            history.position_last = record.position
-            history.scheduled[record.position] = record
         case Completed():
             _add_completed(history, record)
         case Delivered():
@@ -100,6 +92,11 @@ def _add(history: History, record: AnyRecord) -> None:
             pass  # Of use to the store and to the engine; the code knows nothing of them.
         case Started():
             raise DamagedJournal("a run starts twice")
+        case _:  # An operation: `Scheduled` or `Immediate`.
+            if record.position != history.position_last + 1:
+                raise DamagedJournal(f"position {record.position} after {history.position_last}")
+            history.position_last = record.position
+            history.scheduled[record.position] = record
 
 
 def _add_completed(history: History, record: Completed) -> None:
@@ -108,7 +105,7 @@ def _add_completed(history: History, record: Completed) -> None:
         raise DamagedJournal(f"{record!r} completes what was never scheduled")
     if record.outcome == Outcome.SIGNAL:
         history.consumed.add(record.number)
-    if scheduled.op == OpKind.MESSAGE:
+    if OP_TRAITS[scheduled.op].completes_at_call:
         history.immediate[record.position] = record
     elif record.delivered:
         history.deliveries.append(record)
@@ -118,12 +115,7 @@ def _add_completed(history: History, record: Completed) -> None:
 
 def size_bytes_in(history: History) -> int:
     """Return what counts against the limit of a journal: `Machine.size_bytes` after its replay."""
-    size_bytes = 0
-    for record in history.scheduled.values():
-        if isinstance(record, Scheduled):
-            size_bytes += len(record.input)
-        elif isinstance(record, Described):
-            size_bytes += size_bytes_of(record.changes)
+    size_bytes = sum(record.size_bytes for record in history.scheduled.values())
     for done in history.deliveries:
         seen = history.signals[done.number] if done.outcome == Outcome.SIGNAL else done
         size_bytes += len(seen.payload)

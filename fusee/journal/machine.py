@@ -12,7 +12,7 @@ the code looks at `mismatch` after every turn and unwinds the run.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, DecodeError
@@ -36,14 +36,11 @@ from fusee.journal.texts import (
     mismatch_at_cancel,
     mismatch_at_rest,
 )
-from fusee.record.attributes import size_bytes_of
-from fusee.record.group import DESCRIBES
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AnyRecord,
     Completed,
-    Described,
-    Drawn,
+    Immediate,
     OpKind,
     Scheduled,
 )
@@ -51,7 +48,6 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.journal.texts import RunFacts
-    from fusee.record.attributes import Changes
 
 
 class JournalLimits(NamedTuple):
@@ -64,6 +60,7 @@ class JournalLimits(NamedTuple):
 
 
 USUAL_LIMITS = JournalLimits()
+ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
 class Machine:
@@ -125,6 +122,11 @@ class Machine:
         return self.history is not None
 
     @property
+    def next_position(self) -> int:
+        """The position that the next operation gets."""
+        return self.position + 1
+
+    @property
     def has_enough(self) -> bool:
         """Whether the run should continue as a new one."""
         return self.position >= OPERATIONS_ENOUGH or self.size_bytes >= JOURNAL_BYTES_ENOUGH
@@ -156,7 +158,7 @@ class Machine:
             return None
         else:
             recorded = history.scheduled[position]
-            assert isinstance(recorded, Scheduled), "only draws are recorded as drawn"
+            assert isinstance(recorded, Scheduled), "the kinds have matched"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
             if not self._replay_input(recorded):
                 return None
@@ -241,43 +243,27 @@ class Machine:
         )
         return False
 
-    def draw(self, op: OpKind, fresh: bytes) -> bytes | None:
-        """Number and record a drawn value; return the recorded one on replay, None on mismatch."""
-        position = self.position + 1
-        if self.history is not None:
-            if not self._matches(position, op, ""):
-                return None
-            recorded = self.history.scheduled.get(position)
-            if isinstance(recorded, Drawn):
-                self._pass_thresholds(position, self.size_bytes + len(recorded.value))
-                self.position = position
-                return recorded.value
-        if not self._has_room(position, len(fresh)):
-            return None
-        self.position = position
-        self.out.append(Drawn(position, op, self.now_us, fresh))
-        return fresh
+    def record_immediate(self, record: ImmediateT) -> ImmediateT | None:
+        """Record an operation that completes at its call. `record` must have `next_position`.
 
-    def describe(self, changes: Changes) -> bool:
-        """Number and record a change of search attributes; False on mismatch."""
-        position = self.position + 1
-        history = self.history
-        if history is not None and not self._matches(position, OpKind.SEARCH, ""):
-            return False
+        Returns the record that counts: during replay the recorded one, whatever today's code passes
+        (J-2). Returns None, and sets `mismatch`, if the journal differs or is full.
+        """
+        position, history = record.position, self.history
+        assert position == self.next_position, "operations are numbered in the order of their calls"
+        if history is not None and not self._matches(position, OpKind(record.op), record.name):
+            return None
         if history is None or position > history.position_last:
-            size_bytes = size_bytes_of(changes)
-            if not self._has_room(position, size_bytes):
-                return False
-            self.out.append(Described(position, self.now_us, changes))
-            self.marks = DESCRIBES
+            if not self._has_room(position, record.size_bytes):
+                return None
+            self.out.append(record)
+            self.marks |= record.marks
         else:
-            recorded = history.scheduled[position]
-            assert isinstance(recorded, Described), "it has matched"
-            size_bytes = size_bytes_of(recorded.changes)  # Not what the code of today gives (J-2).
-            self._pass_thresholds(position, self.size_bytes + size_bytes)
-        self.size_bytes += size_bytes
+            record = cast("ImmediateT", history.scheduled[position])
+            self._pass_thresholds(position, self.size_bytes + record.size_bytes)
+        self.size_bytes += record.size_bytes
         self.position = position
-        return True
+        return record
 
     def recorded_due_us(self, position: int) -> int:
         """Return the due time that the journal holds for a position, 0 for none."""
@@ -306,7 +292,7 @@ class Machine:
         if recorded is None:
             if not self.history.deliveries:
                 return True  # The turn that recorded last goes on; this call is new.
-        elif recorded.op == op and getattr(recorded, "name", name) == name:
+        elif recorded.op == op and recorded.name == name:
             return True
         if self.mismatch is None:
             self.mismatch = mismatch_at_call(

@@ -13,22 +13,11 @@ import msgspec
 from fusee.base.errors import NonDeterminism
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.failure.recorded import repr_of
-from fusee.record.kinds import OpKind
+from fusee.record.kinds import OP_TRAITS, OpKind
 
 if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.record.kinds import Immediate, Scheduled
-
-_WORDS = {
-    OpKind.STEP: "step",
-    OpKind.SLEEP: "sleep",
-    OpKind.WAIT: "wait for signal",
-    OpKind.NOW: "now()",
-    OpKind.RANDOM: "random()",
-    OpKind.UUID: "uuid4()",
-    OpKind.MESSAGE: "message",
-    OpKind.SEARCH: "set_search()",
-}
 
 
 class RunFacts(msgspec.Struct, frozen=True):
@@ -68,7 +57,7 @@ class Called(msgspec.Struct, frozen=True):
 
 def operation_text(op: int, name: str) -> str:
     """Return how people read an operation: step 'charge', now()."""
-    word = _WORDS[OpKind(op)]
+    word = OP_TRAITS[op].label
     return f"{word} '{name}'" if name else word
 
 
@@ -80,9 +69,9 @@ def mismatch_at_call(
     if recorded is None:
         completed = history.deliveries[0]
         at = history.scheduled[completed.position]
-        what = f"the outcome of {operation_text(at.op, _name(at))}"
+        what = f"the outcome of {operation_text(at.op, at.name)}"
         return _error(facts, position, what, at, called, hint="")
-    what = operation_text(recorded.op, _name(recorded))
+    what = operation_text(recorded.op, recorded.name)
     return _error(facts, position, what, recorded, called, _hint(history, position, called))
 
 
@@ -91,7 +80,7 @@ def mismatch_at_rest(
 ) -> NonDeterminism:
     """The code waits, returned or raised where the recorded code went on."""
     recorded = history.scheduled[position]
-    what = operation_text(recorded.op, _name(recorded))
+    what = operation_text(recorded.op, recorded.name)
     hint = "an operation was removed or moved; restore it or register the old code as a version"
     return _error(facts, position, what, recorded, called, hint)
 
@@ -100,7 +89,7 @@ def mismatch_at_cancel(
     facts: RunFacts, recorded: Scheduled | Immediate, position: int, called: Called
 ) -> NonDeterminism:
     """The code cancelled an operation whose outcome the recorded code was handed."""
-    what = f"the outcome of {operation_text(recorded.op, _name(recorded))}"
+    what = f"the outcome of {operation_text(recorded.op, recorded.name)}"
     return _error(facts, position, what, recorded, called, hint="")
 
 
@@ -118,14 +107,10 @@ def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterm
     )
 
 
-def _name(record: Scheduled | Immediate) -> str:
-    return getattr(record, "name", "")
-
-
 def _hint(history: History, position: int, called: Called) -> str:
     for later in range(position + 1, history.position_last + 1):
         record = history.scheduled[later]
-        if operation_text(record.op, _name(record)) == called.what:
+        if operation_text(record.op, record.name) == called.what:
             if later == position + 1 and record.at_us == history.scheduled[position].at_us:
                 return "two names swapped within one turn: is a set of strings iterated?"
             return (
@@ -133,9 +118,9 @@ def _hint(history: History, position: int, called: Called) -> str:
                 "or moved; register the old code under its version or restore the order"
             )
     recorded = history.scheduled[position]
-    if recorded.op == OpKind.STEP and called.what.startswith(_WORDS[OpKind.STEP]):
+    if recorded.op == OpKind.STEP and called.what.startswith(OP_TRAITS[OpKind.STEP].label):
         return (
-            f"was a function renamed? then keep the name: ctx.step({_name(recorded)!r}, ...); if a "
+            f"was a function renamed? then keep the name: ctx.step({recorded.name!r}, ...); if a "
             "step was added, register the old code under its version"
         )
     return (

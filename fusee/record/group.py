@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from fusee.record.kinds import AnyRecord
+from fusee.record.kinds import AnyRecord, Described
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -29,7 +29,7 @@ CLOSES = 2
 """Mark: the group ends a run."""
 PARKS = 4
 """Mark: the group holds a `Parked` record and nothing else."""
-DESCRIBES = 8
+DESCRIBES = Described.marks
 """Mark: the group may hold a `Described` record."""
 
 INHERITED = 16

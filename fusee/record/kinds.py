@@ -15,13 +15,17 @@ Knows nothing of batches, files or replicas. Rules: docs/internals/journal.md.
 
 from __future__ import annotations
 
+import uuid
 from enum import IntEnum
-from typing import ClassVar
+from functools import reduce
+from operator import or_
+from typing import ClassVar, NamedTuple, get_args
 
 import msgspec
 
+from fusee.base.durations import instant
 from fusee.base.format_levels import INITIAL_LEVEL
-from fusee.record.attributes import Attributes, Changes
+from fusee.record.attributes import Attributes, Changes, size_bytes_of
 
 
 class OpKind(IntEnum):
@@ -35,6 +39,30 @@ class OpKind(IntEnum):
     UUID = 6
     MESSAGE = 7
     SEARCH = 8
+
+
+class OpTraits(NamedTuple):
+    """What code that handles all kinds of operation needs to know about one kind."""
+
+    label: str
+    """The name of the kind in messages and in `JournalEntry.kind`."""
+    completes_at_call: bool
+    """The turn that calls the operation also records its outcome."""
+    has_effects: bool
+    """The operation changes something outside its run, unless it is flagged as read-only. It gets
+    an outcome even if the code cancels it."""
+
+
+OP_TRAITS: dict[int, OpTraits] = {
+    OpKind.STEP: OpTraits("step", completes_at_call=False, has_effects=True),
+    OpKind.SLEEP: OpTraits("sleep", completes_at_call=False, has_effects=False),
+    OpKind.WAIT: OpTraits("wait for signal", completes_at_call=False, has_effects=False),
+    OpKind.NOW: OpTraits("now()", completes_at_call=True, has_effects=False),
+    OpKind.RANDOM: OpTraits("random()", completes_at_call=True, has_effects=False),
+    OpKind.UUID: OpTraits("uuid4()", completes_at_call=True, has_effects=False),
+    OpKind.MESSAGE: OpTraits("message", completes_at_call=True, has_effects=True),
+    OpKind.SEARCH: OpTraits("set_search()", completes_at_call=True, has_effects=False),
+}
 
 
 class Outcome(IntEnum):
@@ -105,6 +133,11 @@ class Scheduled(Record, frozen=True, tag=2):
     due_us: int = 0
     flags: int = 0
 
+    @property
+    def size_bytes(self) -> int:
+        """The size of the stored input, which counts against the journal's limit."""
+        return len(self.input)
+
 
 class Completed(Record, frozen=True, tag=3):
     """An operation has its outcome, which never changes once this is durable."""
@@ -155,6 +188,23 @@ class Drawn(Record, frozen=True, tag=7):
     at_us: int
     value: bytes
 
+    name: ClassVar[str] = ""
+    marks: ClassVar[int] = 0
+    size_bytes: ClassVar[int] = 0
+
+    def text(self) -> str:
+        """Return the value that `sdk.ops.values` makes of the bytes, as JSON."""
+        data = self.value
+        match OpKind(self.op):
+            case OpKind.NOW:
+                return f'"{instant(int.from_bytes(data, "big")).isoformat()}"'
+            case OpKind.RANDOM if len(data) == 8:
+                return repr((int.from_bytes(data, "big") >> 11) * 2.0**-53)
+            case OpKind.UUID if len(data) == 16:
+                return f'"{uuid.UUID(bytes=data, version=4)}"'
+            case _:
+                return f'"{data.hex()}"'  # The seed of the run's own generator.
+
 
 class Closed(Record, frozen=True, tag=8):
     """The run has ended. Last record of every run; `payload` is its result or failure."""
@@ -183,6 +233,18 @@ class Described(Record, frozen=True, tag=10):
     changes: Changes
 
     op: ClassVar[int] = OpKind.SEARCH
+    name: ClassVar[str] = ""
+    marks: ClassVar[int] = 8
+    """`record.group.DESCRIBES`: the run store must decode the group."""
+
+    @property
+    def size_bytes(self) -> int:
+        """The size of the changes."""
+        return size_bytes_of(self.changes)
+
+    def text(self) -> str:
+        """Return the changes as JSON."""
+        return msgspec.json.encode({n: a and a.shown for n, a in self.changes.items()}).decode()
 
 
 class Continues(Record, frozen=True, tag=11):
@@ -202,6 +264,16 @@ class Continues(Record, frozen=True, tag=11):
     """Those of `unread` that a wait of the run before was given, by their numbers there (CN-8)."""
 
 
+Immediate = Drawn | Described
+"""Records that hold a whole operation: the call and its outcome.
+
+Besides `position`, `op`, `name` and `at_us`, each class declares `marks` (for its group),
+`size_bytes` (counted against the journal's limit) and `text()` (for `JournalEntry.outcome`).
+"""
+
+IMMEDIATE_MARKS: int = reduce(or_, (kind.marks for kind in get_args(Immediate)))
+"""The marks that announce a record anywhere in a group."""
+
 AnyRecord = (
     Started
     | Scheduled
@@ -209,15 +281,12 @@ AnyRecord = (
     | Delivered
     | AttemptFailed
     | SignalReceived
-    | Drawn
+    | Immediate
     | Closed
     | Parked
-    | Described
     | Continues
 )
 
-Immediate = Drawn | Described
-"""Operations that are over when they are called."""
 
 SCHEDULED_READ_ONLY = 1
 """Flag of a Scheduled record: the step changes nothing outside and does not wait at a gate."""

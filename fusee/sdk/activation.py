@@ -23,12 +23,11 @@ from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure.encode import encode_failure
-from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
+from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
 from fusee.record.main_module import replayed_module
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import error_of, is_over, rest_of
-from fusee.sdk.messages import Signal
-from fusee.sdk.op import Op, StepOp, TimerOp, WaitOp
+from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
 from fusee.sdk.ops.search import Described
 from fusee.sdk.ops.values import Draws
@@ -42,7 +41,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.run_state import RunState
-    from fusee.journal.machine import Machine
+    from fusee.journal.machine import ImmediateT, Machine
+    from fusee.record.codec.payload import Codec
     from fusee.record.kinds import Started
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
@@ -96,6 +96,7 @@ class _Part(Protocol):
 
 
 Part = TypeVar("Part", bound=_Part)
+OpT = TypeVar("OpT", bound=Op[Any])
 
 
 class Activation:
@@ -153,7 +154,8 @@ class Activation:
         return self._keep(Queries(self.loop, self._variables))
 
     @cached_property
-    def _unseen(self) -> continue_as_new.Unseen:
+    def unseen(self) -> continue_as_new.Unseen:
+        """The signals that waits have received and that the code has not read yet (CN-8)."""
         return continue_as_new.Unseen(self.run_log.error)
 
     def _keep(self, part: Part) -> Part:
@@ -249,7 +251,7 @@ class Activation:
 
     def _returned(self, value: Any) -> RunOutcome:
         if (site := self.continued_at) is not None:
-            return continue_as_new.ending_of(value, site, self._unseen)
+            return continue_as_new.ending_of(value, site, self.unseen)
         payload = self._workflow.signature.result_codec.encode(value)
         return RunOutcome(Status.COMPLETED, payload, _RETURNED)
 
@@ -344,37 +346,48 @@ class Activation:
         self.called.append(op)
         return op
 
-    def call_sleep(self, duration_us: int, name: str) -> Op[None]:
-        """Number a sleep, counted from the time of the turn; none at all only lets others run."""
-        if duration_us == 0:
-            return self._call_yield(name)
-        return self.call_sleep_until(self.machine.until_us(duration_us), name)
+    def schedule(
+        self,
+        op_type: type[OpT],
+        kind: OpKind,
+        name: str,
+        *,
+        data: bytes = b"",
+        due_us: int = 0,
+        codec: Codec | None = None,
+        default: Any = NO_DEFAULT,
+    ) -> OpT:
+        """Number an operation whose outcome comes in a later turn, and return its handle.
 
-    def _call_yield(self, name: str) -> Op[None]:
+        `data` is its recorded input, `due_us` its timer, and `codec` decodes its result. After the
+        turn the engine passes the handle to the `OpHandler` of `kind`.
+        """
+        position = self._schedule(kind, name, data, due_us)
+        due_us = self.machine.recorded_due_us(position) or due_us
+        op = op_type(self, kind, position, name, codec, due_us, default)
+        self._add(op)
+        if self.machine.history is None and not OP_TRAITS[kind].has_effects:
+            note_begun(self.loop.errors, op)  # It is useless unless the code awaits it.
+        return op
+
+    def immediate(self, record: ImmediateT) -> ImmediateT | None:
+        """Record an operation that completes at its call; see `Machine.record_immediate`.
+
+        Returns None if the run is leaving memory: the call must then have no effect.
+        """
+        if not self.check_may_record(operation_text(record.op, record.name)):
+            return None
+        recorded = self.machine.record_immediate(record)
+        if recorded is None:
+            raise Evicted
+        return recorded
+
+    def call_yield(self, name: str) -> Op[None]:
         """Return an operation that ends within the turn: nothing to number, nothing to record."""
         self._check_may_call("sleep")
         op: Op[None] = Op(self, OpKind.SLEEP, PARKED, name)
         if not self.loop.evicting and self.machine.mismatch is None:
             self.loop.call_soon(op.yielded)
-        return op
-
-    def call_sleep_until(self, due_us: int, name: str) -> Op[None]:
-        """Number a sleep until an instant."""
-        position = self._schedule(OpKind.SLEEP, name, b"", due_us)
-        due_us = self.machine.recorded_due_us(position) or due_us
-        op: Op[None] = Op(self, OpKind.SLEEP, position, name, None, due_us)
-        self._expect(op)
-        return op
-
-    def call_wait(self, signal: Signal[Any], timeout_us: int | None, default: Any) -> Op[Any]:
-        """Number a wait for a signal."""
-        due_us = 0 if timeout_us is None else self.machine.until_us(timeout_us)
-        position = self._schedule(OpKind.WAIT, signal.name, b"", due_us)
-        due_us = self.machine.recorded_due_us(position) or due_us
-        op: WaitOp[Any]
-        op = WaitOp(self, OpKind.WAIT, position, signal.name, signal.codec, due_us, default)
-        op.unseen = self._unseen
-        self._expect(op)
         return op
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:
@@ -405,7 +418,7 @@ class Activation:
         self._check_may_call("continue_as_new")
         continue_as_new.check_nothing_pending(self.pending.values())
         start = self._services.begin_next(self._run, self.search, args, kwargs, version)
-        site = self.continued_at = self._unseen.site = self.machine.locate()
+        site = self.continued_at = self.unseen.site = self.machine.locate()
         return continue_as_new.Continuation(start, site, self.run_log.error)
 
     # ------------------------------------------------------------ inside
@@ -450,30 +463,15 @@ class Activation:
         self._check_may_call(what)
         return not self.loop.evicting and self.machine.mismatch is None
 
-    def draw(self, op: OpKind, fresh: bytes) -> bytes | None:
-        """Number a drawn value; return it, or on replay the recorded one. None: not numbered."""
-        if not self.check_may_record(operation_text(op, "")):
-            return None
-        value = self.machine.draw(op, fresh)
-        if value is None:
-            raise Evicted
-        return value
-
     def _add(self, op: AnyOp) -> None:
         self.pending[op.position] = op
         self.called.append(op)
-
-    def _expect(self, op: Op[Any]) -> None:
-        """Add an operation that means nothing to code that does not await it."""
-        self._add(op)
-        if self.machine.history is None:
-            note_begun(self.loop.errors, op)
 
     def op_cancelled(self, op: Op[Any]) -> None:
         """The code cancelled an operation. Only a step with effects still has an outcome."""
         if self.pending.get(op.position) is not op:
             return
-        if op.kind is not OpKind.STEP or op.read_only:
+        if op.read_only or not OP_TRAITS[op.kind].has_effects:
             del self.pending[op.position]
         if isinstance(op, StepOp) and self.machine.history is not None:
             # It never starts, and stays in `cancelled` until the replay ends.

@@ -12,8 +12,9 @@ import msgspec
 
 from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.names import check_id, check_name
+from fusee.record.kinds import OpKind
 from fusee.sdk.messages import Query, Receiving, Sending, query_of, signal_of
-from fusee.sdk.op import NO_DEFAULT, Op
+from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.retry import Duration, Retry
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
@@ -28,6 +29,9 @@ T = TypeVar("T")
 D = TypeVar("D")
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
+
+_Sleep: type[Op[None]] = Op
+_Wait: type[WaitOp[Any]] = WaitOp
 
 
 class RunIdentity(msgspec.Struct, frozen=True):
@@ -106,13 +110,19 @@ class Context:
 
         0, and anything negative, lets the run's other tasks go on and records nothing.
         """
-        return self._activation.call_sleep(to_us(duration), self._sleep_name(name))
+        activation, duration_us, name = self._activation, to_us(duration), self._sleep_name(name)
+        if duration_us == 0:
+            return activation.call_yield(name)
+        due_us = activation.machine.until_us(duration_us)
+        return activation.schedule(_Sleep, OpKind.SLEEP, name, due_us=due_us)
 
     def sleep_until(self, instant: datetime, *, name: str = "") -> Op[None]:
         """Sleep until an aware datetime; one in the past is now."""
         # 0 stands for "no timer" in the journal.
         due_us = max(1, instant_us(instant))
-        return self._activation.call_sleep_until(due_us, self._sleep_name(name))
+        return self._activation.schedule(
+            _Sleep, OpKind.SLEEP, self._sleep_name(name), due_us=due_us
+        )
 
     def _sleep_name(self, name: str) -> str:
         return check_name(name, what="name of a sleep") if name else self._options.name or ""
@@ -160,8 +170,14 @@ class Context:
         When `timeout` passes first: `default` if given, else TimeoutError. The signal that
         comes later stays readable.
         """
-        timeout_us = None if timeout is None else to_us(timeout)
-        return self._activation.call_wait(signal_of(signal), timeout_us, default)
+        activation = self._activation
+        due_us = 0 if timeout is None else activation.machine.until_us(to_us(timeout))
+        typed = signal_of(signal)
+        op = activation.schedule(
+            _Wait, OpKind.WAIT, typed.name, due_us=due_us, codec=typed.codec, default=default
+        )
+        op.unseen = activation.unseen
+        return op
 
     @overload
     def signals(self, signal: Receiving[T]) -> AsyncIterator[T]: ...

@@ -14,7 +14,7 @@ from fusee.journal.inputs import InputCache
 from fusee.journal.machine import JournalLimits, Machine
 from fusee.journal.texts import RunFacts
 from fusee.record.delta import decode_delta, encode_delta
-from fusee.record.kinds import SCHEDULED_INPUT_DELTA, OpKind, Started
+from fusee.record.kinds import SCHEDULED_INPUT_DELTA, Drawn, OpKind, Started
 
 FACTS = RunFacts("chat", 1, "agent", "1")
 BEGIN = Started("agent", "1", b"", b"r" * 16, 1_000)
@@ -145,7 +145,7 @@ def test_a_delta_that_does_not_fit_stops_the_replay(change):
 
 def call(machine, kind):
     if kind == "draw":
-        machine.draw(OpKind.RANDOM, b"")
+        machine.record_immediate(Drawn(machine.next_position, OpKind.RANDOM, 0, b""))
     else:
         machine.schedule(OpKind.STEP, "ask", b"x" * 100)
 

@@ -16,13 +16,14 @@ from fusee.base.limits import (
 from fusee.journal.history import DamagedJournal, History, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import Called, RunFacts
-from fusee.record.attributes import Attribute, AttributeKind
+from fusee.record.attributes import Attribute, AttributeKind, Changes
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
     Delivered,
+    Described,
     Drawn,
     OpKind,
     Outcome,
@@ -49,10 +50,20 @@ def live() -> Machine:
     return Machine(FACTS, None, 1_000)
 
 
+def describe(machine: Machine, changes: Changes) -> bool:
+    record = Described(machine.next_position, machine.now_us, changes)
+    return machine.record_immediate(record) is not None
+
+
+def draw(machine: Machine, op: OpKind, fresh: bytes) -> bytes | None:
+    drawn = machine.record_immediate(Drawn(machine.next_position, op, machine.now_us, fresh))
+    return None if drawn is None else drawn.value
+
+
 def test_positions_count_calls_from_one_and_each_call_is_a_record() -> None:
     machine = live()
     positions = [machine.schedule(OpKind.STEP, name, b"") for name in ("a", "b")]
-    machine.draw(OpKind.RANDOM, b"fresh")
+    draw(machine, OpKind.RANDOM, b"fresh")
     assert positions == [1, 2]
     assert [(r.position, type(r)) for r in machine.out] == [  # type: ignore[union-attr]
         (1, Scheduled), (2, Scheduled), (3, Drawn),
@@ -90,8 +101,8 @@ def test_the_first_mismatch_stands() -> None:
 
 def test_drawn_values_are_the_recorded_ones_on_replay() -> None:
     machine = Machine(FACTS, history(Drawn(1, OpKind.RANDOM, 2_000, b"recorded")), 1_000)
-    assert machine.draw(OpKind.RANDOM, b"fresh") == b"recorded"
-    assert machine.draw(OpKind.UUID, b"fresh") == b"fresh"
+    assert draw(machine, OpKind.RANDOM, b"fresh") == b"recorded"
+    assert draw(machine, OpKind.UUID, b"fresh") == b"fresh"
     assert [type(r) for r in machine.out] == [Drawn]
 
 
@@ -139,11 +150,11 @@ def test_a_journal_that_is_full_takes_no_call_more() -> None:
     assert "100,000 operations, the most a journal takes" in str(machine.mismatch)
     machine = live()
     machine.position = OPERATIONS_MAX
-    assert machine.draw(OpKind.NOW, b"t") is None
+    assert draw(machine, OpKind.NOW, b"t") is None
     assert "return ctx.continue_as_new(...)" in str(machine.mismatch)
     machine = live()
     machine.position = OPERATIONS_MAX
-    assert not machine.describe({"Total": None})
+    assert not describe(machine, {"Total": None})
     assert (machine.position, machine.out) == (OPERATIONS_MAX, [])
 
 
@@ -214,11 +225,11 @@ def test_consumed_signals_are_not_unread_and_the_last_failed_attempt_counts() ->
 def test_search_attributes_count_for_the_size_and_in_a_replay_as_they_were_recorded() -> None:
     text, texts = Attribute(AttributeKind.TEXT, "é" * 50), Attribute(AttributeKind.LIST, ("a", ""))
     first = live()
-    assert first.describe({"A": text, "B": texts, "C": None})
+    assert describe(first, {"A": text, "B": texts, "C": None})
     again = Machine(FACTS, history(*first.out), 1_000)
-    assert again.describe({"A": None})
+    assert describe(again, {"A": None})
     assert first.size_bytes == again.size_bytes == 101 + 4 + 9
 
     first.size_bytes = JOURNAL_BYTES_MAX - 100
-    assert not first.describe({"A": text})
+    assert not describe(first, {"A": text})
     assert "256 MiB" in str(first.mismatch)

@@ -26,7 +26,14 @@ from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.group import CLOSES, STARTS
-from fusee.record.kinds import SCHEDULED_READ_ONLY, Closed, OpKind, Scheduled, Started, Status
+from fusee.record.kinds import (
+    OP_TRAITS,
+    SCHEDULED_READ_ONLY,
+    Closed,
+    Scheduled,
+    Started,
+    Status,
+)
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
@@ -127,9 +134,7 @@ def _repeat_warning(before: RunState | Finished, status: Status, ordinal: int) -
 
 
 def _has_effects(record: Scheduled) -> bool:
-    if record.op == OpKind.STEP:
-        return not record.flags & SCHEDULED_READ_ONLY
-    return record.op == OpKind.MESSAGE
+    return OP_TRAITS[record.op].has_effects and not record.flags & SCHEDULED_READ_ONLY
 
 
 def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> Admitted:

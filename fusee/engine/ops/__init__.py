@@ -1,1 +1,23 @@
-"""The engine's side of each journaled operation."""
+"""The engine's side of each journaled operation.
+
+`HANDLERS` maps every `OpKind` to its `OpHandler`. The rest of the engine asks the handler instead
+of testing the kind. `message` and `continue_as_new` append records of two runs atomically.
+"""
+
+from fusee.engine.ops.handler import OpHandler
+from fusee.engine.ops.immediate import ImmediateHandler
+from fusee.engine.ops.sleep import SleepHandler
+from fusee.engine.ops.step import StepHandler
+from fusee.engine.ops.wait import WaitHandler
+from fusee.record.kinds import OpKind
+
+HANDLERS: dict[OpKind, OpHandler] = {
+    OpKind.STEP: StepHandler(),
+    OpKind.SLEEP: SleepHandler(),
+    OpKind.WAIT: WaitHandler(),
+    OpKind.NOW: ImmediateHandler(),
+    OpKind.RANDOM: ImmediateHandler(),
+    OpKind.UUID: ImmediateHandler(),
+    OpKind.MESSAGE: ImmediateHandler(),
+    OpKind.SEARCH: ImmediateHandler(),
+}

@@ -8,67 +8,68 @@ there (held, not loaded, draining) is recorded as completed and handed over late
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.inbox import forget_arrived, has_arrived, record_unseen
+from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.record.failure.encode import encode_failure
-from fusee.record.kinds import AttemptFailed, OpKind, Outcome
+from fusee.record.kinds import AttemptFailed, Outcome
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp, Wait
+    from fusee.engine.program import PendingOp
     from fusee.engine.run_state import RunState
 
-STEP = OpKind.STEP
-"""On Python 3.11 it takes 0.1 µs to look up a member of an enum."""
 
+class StepHandler(OpHandler):
+    """A step runs its function, once for each attempt."""
 
-def arm(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
-    """Set in motion an operation that the code has just called, or that replay left pending."""
-    program = run.program
-    if program is None or program.pending.get(op.position) is not op or op.cancel_requested:
-        return
-    if op.kind is STEP:
-        if run.in_flight or run.attempts or op.read_only:
-            _arm_step(core, run, op, ticket)
-        elif ticket > core.gate.committed:
+    def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
+        """Start the next attempt when it is allowed to, and never inside the current turn."""
+        if op.position in run.in_flight:
+            return  # An attempt from before the run was unloaded still runs, and its result counts.
+        if op.position in run.attempts:
+            core.arm_timer(run, op.position, run.attempts[op.position].due_us)
+        elif ticket > core.gate.committed and not op.read_only:
             core.gate.when(ticket, start_attempt, (core, run, op))
         else:
             core.starting.append((core, run, op))
-        return
-    if op.due_us:
-        core.arm_timer(run, op.position, op.due_us)
-    if op.kind is OpKind.WAIT:
-        assert run.signals is not None, "a loaded run has its signals"
-        run.signals.add_waiter(cast("Wait", op))
-        if run.signals.unread.get(op.name):
-            run.inbox.append(op.name)
-            core.queue(run)
 
+    def on_timer(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Start a retry, once the record of the failed attempt is committed."""
+        core.gate.when(run.last_ticket, start_attempt, (core, run, op))
 
-def _arm_step(core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
-    if op.position in run.in_flight:
-        return  # An attempt from before the run was unloaded still runs; its result serves.
-    failed = run.attempts.get(op.position) if run.attempts else None
-    if failed is not None:
-        core.arm_timer(run, op.position, failed.due_us)
-    elif op.read_only:
-        core.starting.append((core, run, op))
-    else:
-        _pass_gate(core, ticket, run, op)
+    def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Ask a running attempt to stop. If none runs, fail the step with `StepCancelled`."""
+        core.disarm_timer(run, op.position)
+        token = run.in_flight.get(op.position)
+        if token is not None:
+            core.steps.cancel(token)
+            return
+        program = run.program
+        if program is None:
+            return
+        if program.pending.get(op.position) is not op:
+            forget_arrived(core, run, op.position)
+            return
+        if has_arrived(run, op.position):
+            return
+        # Behind its gate, or between two attempts: its function never runs again.
+        run.inbox.append(_cancelled(run, op))
+        core.queue(run)
 
+    def blocks_close(self, op: PendingOp) -> bool:
+        """Return whether the step has effects, whose outcome the journal should record."""
+        return not op.read_only
 
-def _pass_gate(core: Core, ticket: Ticket, run: RunState, op: PendingOp) -> None:
-    """Let a step start once its ticket commits; never within the turn that called it."""
-    if ticket > core.gate.committed:
-        core.gate.when(ticket, start_attempt, (core, run, op))
-    else:
-        core.starting.append((core, run, op))  # Replay left it pending; its record is long durable.
+    def may_park(self, run: RunState, op: PendingOp) -> bool:
+        """Return whether the step only waits for the delay before its next attempt."""
+        return op.position in run.timers
 
 
 def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
@@ -88,26 +89,6 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         core.steps.start(run, op, 1, 0)
     else:
         core.steps.start(run, op, failed.attempt + 1, failed.first_started_us)
-
-
-def cancel(core: Core, run: RunState, op: PendingOp) -> None:
-    """The code no longer wants an operation. A step that runs is asked to stop."""
-    core.disarm_timer(run, op.position)
-    token = run.in_flight.get(op.position)
-    if token is not None:
-        core.steps.cancel(token)
-        return
-    program = run.program
-    if program is None:
-        return
-    if program.pending.get(op.position) is not op:
-        forget_arrived(core, run, op.position)
-        return
-    if has_arrived(run, op.position):
-        return
-    # Behind its gate, or between two attempts: its function never runs again.
-    run.inbox.append(_cancelled(run, op))
-    core.queue(run)
 
 
 def _cancelled(run: RunState, op: PendingOp) -> OpResult:

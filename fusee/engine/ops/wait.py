@@ -2,26 +2,59 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.errors import Backlogged, DecodeError
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import forget_arrived
 from fusee.engine.lookup import SignalRefusal
-from fusee.engine.ops import continue_as_new
-from fusee.engine.ops.continue_as_new import missing_signals, signals_in
+from fusee.engine.ops.continue_as_new import missing_signals, signals_in, withheld_text
+from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Signals
 from fusee.record.kinds import Outcome, SignalReceived
 
 if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.program import Program, Wait
+    from fusee.engine.program import PendingOp, Program, Wait
     from fusee.engine.run_state import RunState
 
 UNFIT_TOLD_MAX = 10
 """So many signals that do not fit are told of each time their run comes back into memory."""
+
+
+class WaitHandler(OpHandler):
+    """A wait ends with a signal of its name, or with its timeout."""
+
+    def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
+        """Arm the timeout, register the wait, and ask for a turn if a signal is unread."""
+        if op.due_us:
+            core.arm_timer(run, op.position, op.due_us)
+        assert run.signals is not None, "a loaded run has its signals"
+        run.signals.add_waiter(cast("Wait", op))
+        if run.signals.unread.get(op.name):
+            run.inbox.append(op.name)
+            core.queue(run)
+
+    def on_timer(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """End the wait with a timeout."""
+        run.inbox.append(OpResult(op.position, Outcome.TIMED_OUT))
+        core.queue(run)
+
+    def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Disarm the timer, and drop an outcome that the code has not received yet."""
+        core.disarm_timer(run, op.position)
+        forget_arrived(core, run, op.position)
+
+    def blocks_close(self, op: PendingOp) -> bool:
+        """Return False: a wait has no effects."""
+        return False
+
+    def may_park(self, run: RunState, op: PendingOp) -> bool:
+        """Return True: a signal or the timeout loads the run again."""
+        return True
 
 
 def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | None:
@@ -40,7 +73,7 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
         if program.continued_at is not None:
             if not signals.withheld:
                 signals.withheld = True
-                text = continue_as_new.withheld_text(run, name, program.continued_at)
+                text = withheld_text(run, name, program.continued_at)
                 core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
             return None  # The arguments of the next run are fixed: it is that one's (CN-6).
         fitting = _oldest_that_fits(core, run, program, name)

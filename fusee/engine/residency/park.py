@@ -13,11 +13,12 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from fusee.engine.lifecycle import hold_woken, is_loading, unload
+from fusee.engine.ops import HANDLERS
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
 from fusee.record.group import PARKS
-from fusee.record.kinds import OpKind, Parked
+from fusee.record.kinds import Parked
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -279,6 +280,4 @@ def only_waits(run: RunState, now_us: int) -> bool:
         return False
     if any(key.due_us <= now_us for key in run.timers.values()):
         return False  # It has its turn when those before it have had theirs.
-    return all(
-        op.kind is OpKind.WAIT or position in run.timers for position, op in program.pending.items()
-    )
+    return all(HANDLERS[op.kind].may_park(run, op) for op in program.pending.values())

@@ -18,6 +18,7 @@ from fusee.base.limits import ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX
 from fusee.base.names import check_name
 from fusee.journal.machine import Machine
 from fusee.loop.evict import Evicted
+from fusee.record import kinds
 from fusee.record.attributes import Attribute, AttributeKind, Attributes, Changes, changed
 
 T = TypeVar("T", str, list[str], int, float, bool, datetime)
@@ -137,7 +138,9 @@ class Described:
         if not self._run.check_may_record("set_search()"):
             return
         attributes = check_count(changed(self.attributes, changes))
-        if not self._run.machine.describe(changes):
+        machine = self._run.machine
+        record = kinds.Described(machine.next_position, machine.now_us, changes)
+        if machine.record_immediate(record) is None:
             raise Evicted
         self.attributes = attributes
 

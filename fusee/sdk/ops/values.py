@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from fusee.base.errors import CodeError
 from fusee.journal.machine import Machine
-from fusee.record.kinds import OpKind
+from fusee.record.kinds import Drawn, OpKind
 
 
 class Drawer(Protocol):
@@ -16,8 +16,8 @@ class Drawer(Protocol):
 
     machine: Machine
 
-    def draw(self, op: OpKind, fresh: bytes) -> bytes | None:
-        """Number a drawn value; return it, or on replay the recorded one. None: not numbered."""
+    def immediate(self, record: Drawn) -> Drawn | None:
+        """Record a draw and return the record that counts; None if the run is leaving memory."""
         ...
 
     def check_may_record(self, what: str) -> bool:
@@ -67,17 +67,21 @@ class Draws:
 
     def _draw(self, op: OpKind, fresh: bytes) -> bytes:
         assert self._run is not None, "a run that left memory has no context to draw from"
-        return self._run.draw(op, fresh) or fresh
+        machine = self._run.machine
+        drawn = self._run.immediate(Drawn(machine.next_position, op, machine.now_us, fresh))
+        return fresh if drawn is None else drawn.value
 
     def now_us(self) -> int:
         """Return group time, never behind the last time this run saw."""
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
         fresh = max(self._clock_us(), machine.now_us)
-        drawn = self._run.draw(OpKind.NOW, fresh.to_bytes(8, "big"))
+        drawn = self._run.immediate(
+            Drawn(machine.next_position, OpKind.NOW, machine.now_us, fresh.to_bytes(8, "big"))
+        )
         if drawn is None:
             return fresh
-        value = int.from_bytes(drawn, "big")
+        value = int.from_bytes(drawn.value, "big")
         machine.now_us = max(machine.now_us, value)
         return value
 

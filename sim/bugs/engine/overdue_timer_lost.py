@@ -1,5 +1,5 @@
 DESCRIPTION = "A timer that became due while no process lived is not armed."
-MODULE = "fusee.engine.ops.step"
+MODULE = "fusee.engine.ops.sleep"
 FRAGMENT = "    if op.due_us:"
 INSTEAD = "    if op.due_us > core.log.now_us():"
 LEVEL = "full"

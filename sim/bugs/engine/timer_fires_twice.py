@@ -6,7 +6,7 @@ INSTEAD = """\
         program.called = [
             op
             for op in program.called
-            if op.kind is not OpKind.STEP or op.position not in arrived
+            if op.kind.name != "STEP" or op.position not in arrived
         ]"""
 LEVEL = "full"
 SCENARIO = "a_timer_fires_once"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A replay draws anew what is by chance."
 MODULE = "fusee.journal.machine"
-FRAGMENT = "                return recorded.value"
-INSTEAD = "                return fresh"
+FRAGMENT = '        record = cast("ImmediateT", history.scheduled[position])'
+INSTEAD = "        pass"
 LEVEL = "full"
 SCENARIO = "draws_are_made_once"

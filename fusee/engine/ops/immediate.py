@@ -1,0 +1,37 @@
+"""Operations that complete in the turn that calls them, such as `ctx.now()` or a message."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.ops.handler import OpHandler
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.program import PendingOp
+    from fusee.engine.run_state import RunState
+
+
+class ImmediateHandler(OpHandler):
+    """Rejects every call: the code has the outcome at once, so the operation is never pending."""
+
+    def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
+        """Fail."""
+        raise AssertionError(f"{op.kind.name} is never pending")
+
+    def on_timer(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Fail."""
+        raise AssertionError(f"{op.kind.name} is never pending")
+
+    def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Fail."""
+        raise AssertionError(f"{op.kind.name} is never pending")
+
+    def blocks_close(self, op: PendingOp) -> bool:
+        """Fail."""
+        raise AssertionError(f"{op.kind.name} is never pending")
+
+    def may_park(self, run: RunState, op: PendingOp) -> bool:
+        """Fail."""
+        raise AssertionError(f"{op.kind.name} is never pending")

@@ -1,0 +1,43 @@
+"""Sleeps: `ctx.sleep`, and the timers that workflow code sets through asyncio."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.inbox import forget_arrived
+from fusee.engine.ops.handler import OpHandler
+from fusee.engine.program import OpResult
+from fusee.record.kinds import Outcome
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.program import PendingOp
+    from fusee.engine.run_state import RunState
+
+
+class SleepHandler(OpHandler):
+    """A sleep is a timer, and its outcome is None."""
+
+    def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
+        """Arm the timer. It fires at once if it is overdue."""
+        if op.due_us:
+            core.arm_timer(run, op.position, op.due_us)
+
+    def on_timer(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """End the sleep."""
+        run.inbox.append(OpResult(op.position, Outcome.VALUE))
+        core.queue(run)
+
+    def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
+        """Disarm the timer, and drop an outcome that the code has not received yet."""
+        core.disarm_timer(run, op.position)
+        forget_arrived(core, run, op.position)
+
+    def blocks_close(self, op: PendingOp) -> bool:
+        """Return False: a sleep has no effects."""
+        return False
+
+    def may_park(self, run: RunState, op: PendingOp) -> bool:
+        """Return whether the timer is armed: the `Parked` record keeps its due time."""
+        return op.position in run.timers
