@@ -20,11 +20,12 @@ from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
     DirectoryLocked,
+    EncodeError,
     EngineError,
     OutcomeUnknown,
     UnknownWorkflow,
 )
-from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
 from fusee.base.names import check_id
 from fusee.embed.arguments import resolve_config
 from fusee.embed.calls import EngineCalls
@@ -336,11 +337,19 @@ class Engine(EngineCalls):
     ) -> Run[R]:
         definition = self._registered(workflow)
         check_id(workflow_id, what="workflow ID")
-        payload = definition.signature.check(args, kwargs)
+        check = definition.signature.check
+        if self._state.founding is not None and not self._state.founding.is_over:
+            # Refuse at once what no format level accepts; the wait for the group may be long.
+            try:
+                check(args, kwargs)
+            except EncodeError:
+                call_at_level(INITIAL_LEVEL, check, args, kwargs)
         life = self.life if self._state.founding is None else await self._state.founding.opened()
         level = life.core.log.format_level  # Not known before the group exists.
         if level < NEWEST_LEVEL:
-            payload = call_at_level(level, definition.signature.check, args, kwargs)
+            payload = call_at_level(level, check, args, kwargs)
+        else:
+            payload = check(args, kwargs)
         request_id = self._options.request_id or self._surroundings.entropy(16).hex()
         policy = self._options.policy
         request = Start(

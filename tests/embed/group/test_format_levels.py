@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from msgspec.structs import replace
 
-from fusee import Context, Engine, Signal, workflow
+from fusee import Context, EncodeError, Engine, Signal, workflow
 from fusee.admin.plans.init import InitRefused, plan_founding
 from fusee.admin.status.poll import ask
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
@@ -27,6 +27,7 @@ from fusee.wire.admin_messages import RaiseLevel, Replaced, RequestRefusal, Requ
 from tests.offline.test_clone import copy
 from tests.support.aio import in_loop, until
 from tests.support.clusters import Replicas, free_addresses, make_directory
+from tests.support.payload_models import Job
 from tests.support.replica_statuses import GROUP, blank, heard, standing, table
 
 
@@ -75,6 +76,11 @@ async def features_of(run) -> set[str]:
     return {name for name, is_kept in kept.items() if is_kept}
 
 
+@workflow
+async def target_of(ctx: Context, job: Job) -> str:
+    return job.target
+
+
 def group_at_level_1(directory: Path, names: str) -> Replicas:
     addresses = {name: address for name, address in free_addresses().items() if name in names}
     members = tuple(
@@ -83,7 +89,7 @@ def group_at_level_1(directory: Path, names: str) -> Replicas:
     for member in members:
         new = new_member(BootstrapPoint(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
         make_directory(directory / member.name, new)
-    return Replicas(directory, [echo, level_3_features], addresses)
+    return Replicas(directory, [echo, level_3_features, target_of], addresses)
 
 
 def engine_levels(group: Replicas) -> set[int]:
@@ -109,6 +115,8 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
     try:
         await asyncio.gather(*(group.open(name) for name in names))
         assert await group.engines["a"].run(echo, "before", "1") == "1"
+        lossy = Job(target="prod", dry_run=True)  # Only level 3 refuses the excluded field.
+        assert await group.engines["a"].run(target_of, "lossy", lossy) == "prod"
         too_new = await ask_to_raise(group, NEWEST_LEVEL + 1)
         assert isinstance(too_new, RequestRefusal)
         assert f"reads only format level {NEWEST_LEVEL}" in too_new.text
@@ -118,6 +126,8 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
             await asyncio.sleep(0.01)  # The third replica may not have connected yet.
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
         assert await group.engines["a"].run(echo, "after", "2") == "2"
+        with pytest.raises(EncodeError, match="dry_run"):
+            await group.engines["a"].start(target_of, "refused", lossy)
 
         await group.close("a")
         await group.open("a")
