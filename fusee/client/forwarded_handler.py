@@ -36,7 +36,7 @@ from fusee.base.limits import (
 )
 from fusee.base.names import check_id
 from fusee.base.version import __version__
-from fusee.client.pending_requests import SEND_AGAIN_S
+from fusee.client.forwarding import SEND_AGAIN_S
 from fusee.record.failure.encode import encode_failure
 from fusee.wire.calls import ErrorReply, NotPrimaryReply
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from fusee.admin.health.apply_lag import ApplyLagTracker
 from fusee.admin.health.checks import Certificate, Stage, Vitals
-from fusee.runtime.loop_probe import LoopProbe
+from fusee.runtime.watchdog import LoopProbe
 from fusee.vr.status import Condition
 
 if TYPE_CHECKING:

@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import EngineStopped
+from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.base.logging import logger
 from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
@@ -32,10 +32,8 @@ from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
-from fusee.runtime.final_flush import flush_rest
-from fusee.runtime.flush_coalescer import FlushCoalescer
 from fusee.runtime.loader import Loader
-from fusee.runtime.pump import Pump
+from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.service_list import metrics_service, services_of
 from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.sdk.registry import Registry
@@ -45,14 +43,20 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
+    from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
-    from fusee.runtime.backends.interface import Backend, Controller
+    from fusee.runtime.backends.interface import Backend, Controller, EngineNode
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.service import Service
     from fusee.runtime.store_sync.feeder import StoreFeeder
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
+FLUSH_S_MIN = 0.5
+"""Closing waits half the drain for the disk, but at least so long; then the disk hangs."""
+WAITS = 20
+"""The time is waited in so many parts. An application that blocks its loop, as many do when they
+end, uses up one of them however long it takes: that is not the disk's doing."""
 
 Assemble = Callable[["Clock", Wake], "Backend | Awaitable[Backend]"]
 """Opens the backend of an engine, given its clock and a way to reach its event loop."""
@@ -317,3 +321,19 @@ class Runtime:
             unwind_some(self.core, len(self.core.detached))
             self.core.gate.shut_for_good()
             self.member.stop(EngineStopped("the engine was closed"))
+
+
+async def flush_rest(node: EngineNode, client: LocalDispatcher, timeout_s: float) -> None:
+    """Write what is left. A disk that fails or hangs now must not keep close from returning."""
+    part_s, waits = max(FLUSH_S_MIN, timeout_s) / WAITS, 0
+    with suppress(EngineStopped, NotPrimary):
+        while node.uncommitted and node.stopped is None and waits < WAITS:
+            if node.flush():
+                continue
+            try:
+                async with asyncio.timeout(part_s):
+                    await client.committed(node.appended)
+            except TimeoutError:
+                waits += 1
+    if node.stopped is None:
+        node.seal_if_idle()

@@ -20,16 +20,43 @@ from fusee.loop.asyncgens import AsyncgenHooks
 if TYPE_CHECKING:
     from collections.abc import Callable, Sized
 
+    from fusee.base.clock import Clock
     from fusee.engine.scheduler import Scheduler
     from fusee.runtime.backends.interface import EngineNode
-    from fusee.runtime.flush_coalescer import FlushCoalescer
 
 Args = TypeVarTuple("Args")
 
 WRITE_TURNS = 8
 """An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
+GATHER_NS = 10_000_000
+"""No later than this behind the last one an iteration ends with a flush, whatever waits."""
 _NO_PLACE_DELAY_S = 1.0
 """How soon a seal is tried again that found its segment full."""
+
+
+class FlushCoalescer:
+    """Says at the end of each iteration whether its groups wait for those of the next."""
+
+    __slots__ = ("_flushed_ns", "_monotonic_ns", "turns")
+
+    def __init__(self, clock: Clock) -> None:
+        self._monotonic_ns = clock.monotonic_ns
+        self._flushed_ns = clock.monotonic_ns()
+        self.turns = 0
+        """How many turns wait for the next flush."""
+
+    def goes_on(self, turns: int, turns_ahead: int) -> bool:
+        """Return whether to leave out a flush, after so many turns and before so many more.
+
+        Twice as many must be ahead as were gathered: they keep the engine at work during the
+        commit, and a run waits less for its batch than it will for its next turn.
+        """
+        now_ns = self._monotonic_ns()
+        self.turns += turns
+        if turns_ahead > 2 * self.turns and now_ns - self._flushed_ns < GATHER_NS:
+            return True
+        self.turns, self._flushed_ns = 0, now_ns
+        return False
 
 
 class Pump:

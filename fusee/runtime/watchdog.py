@@ -16,10 +16,10 @@ import threading
 from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
-from fusee.runtime.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
 if TYPE_CHECKING:
+    from fusee.base.clock import Clock
     from fusee.engine.run_state import RunState
     from fusee.engine.turn_monitor import TurnMonitor
     from fusee.io.host.environment import Environment
@@ -35,6 +35,27 @@ LET_IT_RUN = (
     "no run goes on meanwhile: make a step that blocks a plain `def`, which has a thread of its"
     " own; elsewhere `await asyncio.to_thread(...)`"
 )
+
+
+class LoopProbe:
+    """Asks a loop, from another thread, whether it still turns."""
+
+    def __init__(self, wake: Wake, clock: Clock) -> None:
+        self._wake = wake
+        self._clock = clock
+        self._asked_ns: int | None = None
+
+    def feel(self) -> float:
+        """Return for how long an answer is owed, in ms; ask again once it has come."""
+        now_ns, asked_ns = self._clock.monotonic_ns(), self._asked_ns
+        if asked_ns is not None:
+            return (now_ns - asked_ns) / 1e6
+        self._asked_ns = now_ns
+        self._wake(self._answer)
+        return 0.0
+
+    def _answer(self) -> None:
+        self._asked_ns = None
 
 
 class Watchdog:

@@ -7,7 +7,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.runtime.flush_coalescer import GATHER_NS, FlushCoalescer
+from fusee.runtime.pump import GATHER_NS, FlushCoalescer
 from sim.harness.cluster import ClusterHarness
 from tests.node.groups import Times
 

@@ -10,7 +10,7 @@ from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.base.logging import logger
 from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.outcome_forwarder import OutcomeForwarder
-from fusee.client.replicated import ReplicatedDispatcher
+from fusee.client.router import RequestRouter
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
 
@@ -71,7 +71,7 @@ class RoleController:
             replica=membership.name,
             accepts_unknown_workflows=runtime.config.accept_unknown_workflows,
         )
-        self.router = ReplicatedDispatcher(
+        self.router = RequestRouter(
             self.local, self.roles, membership.calls, handler, loop, runtime.check_usable
         )
         clock = runtime.surroundings.clock

@@ -1,5 +1,5 @@
 DESCRIPTION = "When the connection to the primary breaks, calls that were on it go on waiting."
-MODULE = "fusee.client.pending_requests"
+MODULE = "fusee.client.forwarding"
 FRAGMENT = " if is_lost(away.slot)]"
 INSTEAD = " if away.is_patient and is_lost(away.slot)]"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A signal that is sent again after a failover gets a new id, and counts twice."
-MODULE = "fusee.client.replicated"
+MODULE = "fusee.client.router"
 FRAGMENT = "again=replace(request, since=newest)"
 INSTEAD = "again=replace(request, since=newest, signal_id=f'{given}{newest}')"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A close gives up on its disk for time in which the application kept the loop (DR-1)."
-MODULE = "fusee.runtime.final_flush"
+MODULE = "fusee.runtime.lifecycle"
 FRAGMENT = "WAITS = 20"
 INSTEAD = "WAITS = 1"
 LEVEL = "full"

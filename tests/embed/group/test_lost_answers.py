@@ -96,14 +96,14 @@ async def test_a_call_is_forgotten_though_there_is_no_room_to_say_so():
     async with three() as (_, (first, _, third)):
         run = await third.engine.start(waiter, "a", "x")
         waiting = asyncio.ensure_future(run.result())
-        serving = first.engine.life.client._serving
-        await until(lambda: bool(serving._calls))
+        handler = first.engine.life.client._handler
+        await until(lambda: bool(handler._calls))
         send, third.line.send = third.line.send, lambda slot, data: False
         waiting.cancel()
         await spin()
         third.line.send = send
         async with asyncio.timeout(20):
-            await until(lambda: not serving._calls)
+            await until(lambda: not handler._calls)
 
 
 @in_loop
@@ -112,7 +112,7 @@ async def test_who_waits_for_another_replica_hears_at_once_that_the_own_engine_h
         run = await third.engine.start(waiter, "a", "x")
         waiting = [asyncio.ensure_future(run.result()), asyncio.ensure_future(run.result())]
         given_up = asyncio.ensure_future(third.engine.get(waiter, "a").describe())
-        await until(lambda: bool(first.engine.life.client._serving._calls))
+        await until(lambda: bool(first.engine.life.client._handler._calls))
         given_up.cancel()
         third.stop(OSError(5, "Input/output error"))
 
@@ -248,8 +248,8 @@ async def test_all_waits_that_a_primary_has_taken_outlast_its_lead():
         await spin()
 
         group.depose()
-        standby = first.engine.life.client._carrier._results
-        await until(lambda: len(standby._waiting) >= WAITING_CALLS_MAX)
+        queue = first.engine.life.client._results
+        await until(lambda: len(queue._waiting) >= WAITING_CALLS_MAX)
         await spin(50)
 
         assert not any(task.done() for task in waiting)

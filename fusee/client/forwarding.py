@@ -11,8 +11,11 @@ import asyncio
 from collections import deque
 from typing import TYPE_CHECKING, Any, cast
 
-from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, encode
-from fusee.base.errors import EngineError, PayloadTooLarge
+import msgspec
+
+from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, Unread, decode, encode
+from fusee.api.requests import unreadable_answer
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineError, PayloadTooLarge
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
     CALLS_AWAY_BYTES_MAX,
@@ -21,7 +24,8 @@ from fusee.base.limits import (
     WIRE_FRAME_BYTES_MAX,
 )
 from fusee.client.waiters import fail_in_batches
-from fusee.wire.calls import NotPrimaryReply
+from fusee.record.failure.encode import decode_failure
+from fusee.wire.calls import ErrorReply, NotPrimaryReply
 from fusee.wire.session import CHECKSUM_SIZE
 
 if TYPE_CHECKING:
@@ -180,3 +184,21 @@ class PendingRequests:
         for away in self._away.values():
             if not away.future.done():
                 away.future.set_exception(error)
+
+
+class RunAt(msgspec.Struct, frozen=True):
+    """A run of another replica, as far as a caller needs it."""
+
+    ordinal: int
+
+
+def value_of(answered: CallReply | Unread) -> Any:
+    """Return an answer that is none of an error; raise the error."""
+    if isinstance(answered, Unread):
+        raise unreadable_answer(answered.text)
+    if not isinstance(answered, ErrorReply):
+        return answered
+    error = decode_failure(answered.failure)
+    if isinstance(error, AlreadyRunning | AlreadyFinished):
+        error.run = RunAt(answered.ordinal)
+    raise error
