@@ -1,1 +1,5 @@
-"""The calls that clients make of an engine, as pure types that every transport shares."""
+"""Pure types for the calls that clients make of an engine, shared by every transport.
+
+`requests` has one request type for each call. `envelopes` wraps them for forwarding between
+replicas.
+"""

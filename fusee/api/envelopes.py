@@ -1,14 +1,15 @@
-"""Calls that travel to the primary, and what comes back.
+"""The messages with which a replica forwards a call to the primary and receives the answer.
 
-    origin ──Call(number, timeout, what)──> primary
-           <──────Answer(number, how)──────
-           ──Forget(number)──>                       nobody waits for it any more
+    origin ──Call(number, timeout, request)──> primary
+           <──────Answer(number, reply)───────
+           ──Forget(number)──>                         the origin has stopped waiting
 
-An answer that is larger than a frame comes in parts, each of which is asked for:
+An answer that is larger than a frame is sent in parts, and the origin asks for each next part:
 
-           <──Part(number, some of its bytes)── ; ──More(number)──> ; ... until the last one
+           <──Part(number, bytes)── ; ──More(number)──> ; ... until the last part
 
-A call carries no sender, because its connection has one. The requests are in `fusee.api.requests`.
+A call does not name its sender, because the connection identifies it. The requests are in
+`fusee.api.requests`.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ from fusee.wire.calls import CallReply, CallStruct, Number
 
 
 class Unread(CallStruct, frozen=True, tag="unread"):
-    """What this release cannot read, and why. Never said: see `unread`."""
+    """Stands in for a request or reply that this release cannot decode. It is never sent."""
 
     text: str
 
 
 class Call(CallStruct, frozen=True, tag="call"):
-    """One call. Its origin waits for `timeout_ms`; None is for as long as it takes."""
+    """A forwarded request. Its origin waits for `timeout_ms`, or without limit if that is None."""
 
     number: Number
     timeout_ms: Annotated[int, Meta(ge=0)] | None
@@ -37,20 +38,20 @@ class Call(CallStruct, frozen=True, tag="call"):
 
 
 class Forget(CallStruct, frozen=True, tag="forget"):
-    """Nobody waits for this call any more."""
+    """Tells the primary that the origin has stopped waiting for a call."""
 
     number: Number
 
 
 class Answer(CallStruct, frozen=True, tag="answer"):
-    """The one answer of a call."""
+    """The reply to the call with the same number."""
 
     number: Number
     answered: CallReply | Unread
 
 
 class Part(CallStruct, frozen=True, tag="part"):
-    """Some bytes of an `Answer` that is larger than a frame, in order."""
+    """The next bytes of an encoded `Answer` that is larger than a frame."""
 
     number: Number
     data: bytes
@@ -58,7 +59,7 @@ class Part(CallStruct, frozen=True, tag="part"):
 
 
 class More(CallStruct, frozen=True, tag="more"):
-    """The next part, please."""
+    """Asks for the next `Part` of an answer."""
 
     number: Number
 
@@ -70,16 +71,16 @@ _decode = msgspec.msgpack.Decoder(Said).decode
 
 
 class BadCall(Exception):
-    """Foreign bytes are no call and no answer."""
+    """The received bytes are not a valid envelope."""
 
 
 def encode(said: Said) -> bytes:
-    """Return the bytes of a call or an answer."""
+    """Encode an envelope."""
     return _encode(said)
 
 
 def decode(data: bytes | bytearray | memoryview) -> Said:
-    """Return what was said. Raises `BadCall` on foreign bytes."""
+    """Decode an envelope. Raises `BadCall` if the bytes are not one."""
     try:
         return _decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
@@ -87,13 +88,13 @@ def decode(data: bytes | bytearray | memoryview) -> Said:
 
 
 class _Asking(CallStruct, frozen=True, tag="call"):
-    """A call as far as every release reads it."""
+    """The start of a `Call`, which every release can decode."""
 
     number: Number
 
 
 class _Answering(CallStruct, frozen=True, tag="answer"):
-    """An answer, likewise."""
+    """The start of an `Answer`, which every release can decode."""
 
     number: Number
 
@@ -102,10 +103,10 @@ _decode_numbered = msgspec.msgpack.Decoder(_Asking | _Answering).decode
 
 
 def unread(data: bytes | bytearray, error: BadCall) -> Call | Answer | None:
-    """Return the call or the answer that these bytes are but for what it says, None for neither.
+    """Return an undecodable call or answer with `Unread` as its body; None if it has no number.
 
-    Whoever waits is told: the other may be of a later release, and it would be asked or answered
-    in the same way again and again.
+    The peer may run a later release. Failing just this call keeps it from being retried in vain,
+    and leaves the connection to the other calls (CA-9).
     """
     try:
         found = _decode_numbered(data)

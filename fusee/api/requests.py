@@ -54,11 +54,11 @@ class Request(CallStruct, Generic[R], frozen=True):
     """A call whose result is of the type `R`."""
 
     result_type: ClassVar[Any]
-    """`R` at run time, for results that travel as msgpack inside a `ValueReply`."""
+    """`R` at run time, for results that are sent as msgpack inside a `ValueReply`."""
 
     @property
     def identity(self) -> str:
-        """What makes a repeated request the same one; empty for a request that changes nothing."""
+        """The idempotency key, by which a retry is recognized. Empty for a read-only request."""
         return ""
 
     def at_level(self, format_level: int) -> Self:
@@ -66,20 +66,20 @@ class Request(CallStruct, Generic[R], frozen=True):
         return self
 
     def answer_of(self, result: R) -> CallReply:
-        """Return a result as it travels."""
+        """Convert a result to the reply that the primary sends."""
         return ValueReply(_encode(result))
 
     def result_of(self, answer: Any) -> R:
-        """Return the result that has travelled."""
+        """Convert the primary's reply back to the result."""
         try:
             result: R = _decoder_of(self.result_type).decode(answer.payload)
-        except msgspec.ValidationError as error:  # It has words that only a later release knows.
+        except msgspec.ValidationError as error:  # It has values that only a later release knows.
             raise unreadable_answer(str(error)) from None
         return result
 
 
 class Caller(Protocol):
-    """Carries requests to an engine."""
+    """A transport that takes requests to an engine."""
 
     @property
     def format_level(self) -> int:
@@ -87,18 +87,18 @@ class Caller(Protocol):
         ...
 
     def call(self, request: Request[R]) -> Awaitable[R]:
-        """Carry out a request; return its result once everything that it reports is durable."""
+        """Execute a request; return its result once everything that it reports is durable."""
         ...
 
 
 def unreadable_answer(text: str) -> EngineError:
-    """Return the error for an answer of a later release."""
+    """Return the error for an answer that only a later release can decode."""
     done = "the primary has done what was asked"
     return EngineError(f"{done}, and this release does not understand its answer: {text}")
 
 
 class Start(Request[StartReply], frozen=True, tag="start"):
-    """Begin a run, or find the one that the policy leads to."""
+    """Start a run, or return an existing one if `on_conflict` or the request ID says so."""
 
     workflow_id: Id
     workflow: Name
@@ -132,16 +132,16 @@ class Start(Request[StartReply], frozen=True, tag="start"):
 
 
 class Signal(Request[bool], frozen=True, tag="signal"):
-    """Record a signal. The result says whether its ID was known with another value."""
+    """Record a signal. The result says whether its ID was already used with another value."""
 
     workflow_id: Id
     ordinal: Ordinal | None
     name: Name
     payload: Payload
     signal_id: Id | None
-    """The first transport that gets None makes up an ID."""
+    """The first transport that receives None generates an ID."""
     since: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] = 0
-    """If it is sent again: the newest run when it was sent first. 0 is for the first time."""
+    """In a retry, the ordinal of the newest run at the first attempt; otherwise 0 (CA-7)."""
 
     @property
     def identity(self) -> str:
@@ -155,7 +155,7 @@ class Signal(Request[bool], frozen=True, tag="signal"):
 
 
 class Query(Request[bytes], frozen=True, tag="query"):
-    """Ask a run's handler. Its input and its answer are JSON."""
+    """Call a query handler of a run. Its input and its answer are JSON."""
 
     workflow_id: Id
     ordinal: Ordinal | None
@@ -212,14 +212,14 @@ class Show(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show")
 
 
 class Newest(Request[int], frozen=True, tag="newest"):
-    """Say which run of an ID is the newest. Unlike `Show` it reads no journal."""
+    """Return the ordinal of the newest run of an ID. Unlike `Show`, it reads no journal."""
 
     workflow_id: Id
     result_type: ClassVar[Any] = int
 
 
 class Runs(Request[RunPage], frozen=True, tag="runs"):
-    """Return one page of a list of runs; the fields are those of `engine.listing.Wanted`."""
+    """Return one page of a list of runs; the fields are those of `ListRequest`."""
 
     query: str = ""
     limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
@@ -237,7 +237,7 @@ class Count(Request[RunCount], frozen=True, tag="count"):
 
 
 class Outcomes(Request[None], frozen=True, tag="outcomes"):
-    """Record what functions of an earlier primary have finished. Needs format level 2 (K-4)."""
+    """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
 
     outcomes: Annotated[list[StepOutcome], Meta(max_length=FORWARDED_OUTCOMES_MAX)]
     result_type: ClassVar[Any] = None

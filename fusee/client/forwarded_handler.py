@@ -1,7 +1,7 @@
-"""Calls of other replicas, carried out by the engine that leads.
+"""The primary's side of forwarding: execute the calls of other replicas, and send the answers.
 
-What the origin has checked against its own workflows is checked again against those of this
-process, before anything is appended: two releases may run side by side (rule CA-3).
+The origin has checked a call against its own workflows. The primary checks it again against its own
+before it appends anything, because the two may run different releases (CA-3).
 """
 
 from __future__ import annotations
@@ -51,11 +51,11 @@ if TYPE_CHECKING:
     from fusee.wire.calls import CallReply, CallTransport
 
 _CALLS_MAX = CALLS_AWAY_MAX + WAITING_CALLS_MAX
-"""What one origin may have here; it counts itself, so more is a bug of it."""
+"""The limit on calls from one origin. The origin enforces it too, so more means a bug there."""
 
 
 class ForwardedRequestHandler:
-    """Answers calls that travelled here."""
+    """Answers the calls that other replicas forward. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -75,14 +75,14 @@ class ForwardedRequestHandler:
         self._accepts_unknown_workflows = accepts_unknown_workflows
         self._calls: dict[tuple[int, int], asyncio.Task[None]] = {}
         self._counts: Counter[int] = Counter()
-        """So many of them are of the replica in each slot."""
+        """How many of those calls each slot has made."""
         self._taken: dict[tuple[int, int], asyncio.Future[None]] = {}
-        """Of large answers: whether the last part has arrived."""
+        """For each answer that is sent in parts: completes when the origin asks for the next."""
         self._lines: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """Held by the one answer to a slot that waits for room; the others wait behind it."""
+        """For each slot: held by the answer that waits for buffer space; later ones queue here."""
 
     def called(self, slot: int, call: Call) -> None:
-        """A replica asks for something. It is answered, unless it hangs up before."""
+        """Begin to execute a call. It is answered unless its origin disconnects first."""
         if not self._leads():
             answer = Answer(call.number, NotPrimaryReply(may_have_begun=False))
             if self._transport.send(slot, encode(answer)):
@@ -101,25 +101,25 @@ class ForwardedRequestHandler:
         self._counts[slot] -= 1
 
     def forget(self, slot: int, number: int) -> None:
-        """Nobody waits for a call any more."""
+        """Cancel a call whose origin has stopped waiting for it."""
         task = self._calls.get((slot, number))
         if task is not None:
             task.cancel()
 
     def more(self, slot: int, number: int) -> None:
-        """A part of an answer has arrived."""
+        """Let the next part of an answer be sent: the origin has received the previous one."""
         taken = self._taken.get((slot, number))
         if taken is not None and not taken.done():
             taken.set_result(None)
 
     def disconnected(self, slot: int) -> None:
-        """A replica cannot be answered any more; it asks again, here or elsewhere."""
+        """Cancel the calls of a replica that has disconnected. It will retry them."""
         for (origin, _), task in list(self._calls.items()):
             if origin == slot:
                 task.cancel()
 
     def close(self) -> None:
-        """Carry out nothing any more."""
+        """Cancel all calls."""
         for task in list(self._calls.values()):
             task.cancel()
 
@@ -136,8 +136,8 @@ class ForwardedRequestHandler:
             answered = NotPrimaryReply(may_have_begun=True)
         except Exception as error:
             if limit.expired():
-                return  # The origin has given up at the same time.
-            # An error that has stopped the engine is no answer.
+                return  # The origin has reached the same timeout.
+            # If the error has stopped this engine, the origin should ask the next primary.
             stopped = self._here.core.closing
             level = self._here.format_level
             answered = NotPrimaryReply(may_have_begun=True) if stopped else _refusal(error, level)
@@ -157,9 +157,10 @@ class ForwardedRequestHandler:
             await self._send_parts(slot, number, data)
 
     async def _send(self, slot: int, data: bytes) -> None:
-        """Send when there is room: whoever asked may wait for ever for an answer that is dropped.
+        """Send as soon as there is buffer space: the origin may wait for ever for a dropped answer.
 
-        Where the connection has ended that is told (PL-4), and `disconnected` cancels this.
+        If the connection has ended, the transport reports that (PL-4), and `disconnected` cancels
+        this task.
         """
         line = self._lines[slot]
         if line.locked() or not self._transport.send(slot, data):
@@ -168,7 +169,7 @@ class ForwardedRequestHandler:
                     await asyncio.sleep(SEND_AGAIN_S)
 
     async def _send_parts(self, slot: int, number: int, data: bytes) -> None:
-        """Send an answer that is larger than a frame: lists of runs are, and whole journals."""
+        """Send an answer that is larger than a frame, such as a long list of runs or a journal."""
         key, last = (slot, number), (len(data) - 1) // ANSWER_PART_BYTES_MAX
         try:
             for place in range(last + 1):
@@ -178,7 +179,7 @@ class ForwardedRequestHandler:
                 await self._send(slot, encode(Part(number, some, place == last)))
                 if place == last:
                     return
-                await taken  # One part at a time: an answer must not fill the line.
+                await taken  # One part at a time, so that one answer cannot fill the connection.
         finally:
             self._taken.pop(key, None)
 
@@ -192,11 +193,11 @@ class ForwardedRequestHandler:
         return request.answer_of(await self._here.call(request))
 
     def _checked_start(self, asked: Start) -> Start:
-        """Return a start with the retention that its run is to have, or raise why it is refused."""
+        """Check a start against this engine's workflows, and return it with its retention set."""
         check_id(asked.workflow_id, what="workflow ID")
         workflow = self._registry.find(asked.workflow, asked.version)
         if self._here.core.table.of_request(asked.workflow_id, asked.request_id) is not None:
-            retention_s = 0  # A primary of another release has begun the run already.
+            retention_s = 0  # A primary of another release has already started the run.
         elif workflow is None:
             retention_s = self._retention_without_code(asked)
         else:
@@ -205,7 +206,10 @@ class ForwardedRequestHandler:
         return replace(asked, retention_s=retention_s, is_acknowledged=True)
 
     def _retention_without_code(self, asked: Start) -> int:
-        """Accept a start that only its origin can run: it is held until such a replica leads."""
+        """Return the retention for a workflow that only the origin has, or raise `UnknownWorkflow`.
+
+        An accepted run is held until a replica with its code is the primary.
+        """
         if not self._accepts_unknown_workflows:
             advice = (
                 "roll out the release that has it to all replicas first, or set"
@@ -236,7 +240,7 @@ class ForwardedRequestHandler:
 
 
 def _refusal(error: Exception, format_level: int) -> ErrorReply:
-    """Return an error as it travels. The run that it tells of travels as its ordinal."""
+    """Encode an error as a reply. The handle of a run in it is replaced by the run's ordinal."""
     ordinal = 0
     if isinstance(error, AlreadyRunning | AlreadyFinished):
         run: Any = error.run

@@ -1,8 +1,10 @@
-"""Calls on their way to another replica: numbered, bounded (CA-4), each with one answer or none.
+"""The origin's side of forwarding: send a call to another replica, and wait for its answer.
 
-ask ──> sent ──┬── answered
-               ├── lost: the connection broke, another primary leads, or nobody listened
-               └── given up by who waits: the other side is told to forget it
+Calls are numbered, and their count and size are bounded (CA-4). Each ends in one of three ways:
+
+    send ──┬── answered
+           ├── lost: the connection broke, or that replica is not the primary
+           └── cancelled by the caller: the other replica is told to forget it
 """
 
 from __future__ import annotations
@@ -38,11 +40,11 @@ if TYPE_CHECKING:
 
 CALL_BYTES_MAX = WIRE_FRAME_BYTES_MAX - CHECKSUM_SIZE
 SEND_AGAIN_S = 0.005
-"""How often something is tried that finds no room on its way."""
+"""The pause before a send is retried that found the connection's buffer full."""
 
 
 class RequestLost(Exception):
-    """No answer will come. `may_have_begun` says whether the call may have been carried out."""
+    """No answer will come. `may_have_begun` says whether the call may have been executed."""
 
     def __init__(self, may_have_begun: bool) -> None:
         super().__init__()
@@ -50,11 +52,11 @@ class RequestLost(Exception):
 
 
 class TooManyRequests(Exception):
-    """Too much is on its way already; nothing was sent."""
+    """Too many calls or bytes are already in flight; nothing was sent."""
 
 
 class _Away:
-    """One call on its way."""
+    """One forwarded call that is waiting for its answer."""
 
     __slots__ = ("future", "is_patient", "parts", "size_bytes", "slot")
 
@@ -70,11 +72,11 @@ class _Away:
         self.is_patient = is_patient
         self.future = future
         self.parts = bytearray()
-        """What has come of an answer that is larger than a frame."""
+        """The parts received so far of an answer that is larger than a frame."""
 
 
 class PendingRequests:
-    """What this replica has asked of others and has no answer to."""
+    """The calls that this replica has forwarded and that are not answered yet."""
 
     def __init__(self, transport: CallTransport, loop: asyncio.AbstractEventLoop) -> None:
         self._transport = transport
@@ -82,18 +84,17 @@ class PendingRequests:
         self._away: dict[int, _Away] = {}
         self._last = 0
         self._patient_count = 0
-        """How many of them wait for the end of a run, which may take for ever."""
+        """How many of them have no timeout, such as waits for a run's result."""
         self._bytes = 0
         self._unsaid: deque[tuple[int, bytes]] = deque()
-        """What must arrive and has found no room yet: two words for each call at most."""
+        """`Forget` and `More` messages that wait for buffer space; at most two for each call."""
 
     async def ask(
         self, slot: int, asked: Request[Any], timeout_s: float | None
     ) -> CallReply | Unread:
-        """Ask a replica; return its answer, which is never `NotPrimaryReply`.
+        """Send a request to a replica, and return its reply, which is never `NotPrimaryReply`.
 
-        Raises `RequestLost`, and `TooManyRequests` when too much is on its way; nothing was sent
-        then.
+        Raises `RequestLost` if no reply will come, and `TooManyRequests` if nothing could be sent.
         """
         self._last = number = self._last + 1
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
@@ -110,7 +111,7 @@ class PendingRequests:
         try:
             answered = await away.future
         except asyncio.CancelledError:
-            if away.future.cancelled():  # Else it was lost, or answered, at the same time.
+            if away.future.cancelled():  # Otherwise it was lost or answered at the same time.
                 self._insist(slot, Forget(number))
             raise
         finally:
@@ -138,13 +139,13 @@ class PendingRequests:
     # ------------------------------------------------------------ what is heard
 
     def answered(self, slot: int, answer: Answer) -> None:
-        """An answer has come; one that nobody waits for is late."""
+        """Complete the call that an answer belongs to. A late answer is ignored."""
         away = self._away.get(answer.number)
         if away is not None and away.slot == slot and not away.future.done():
             away.future.set_result(answer.answered)
 
     def take_part(self, slot: int, part: Part) -> Answer | None:
-        """Some of a large answer has come; return it once it is whole. Raises `BadCall`."""
+        """Add a part of a large answer; return the answer once it is complete. Raises `BadCall`."""
         away = self._away.get(part.number)
         if away is None or away.slot != slot:
             return None
@@ -160,7 +161,7 @@ class PendingRequests:
         return answer
 
     def _insist(self, slot: int, said: Forget | More) -> None:
-        """Say what nobody says again: without it a call waits in vain, here or there."""
+        """Send a message, retrying while the buffer is full: a call would hang if it were lost."""
         if self._unsaid or not self._transport.send(slot, encode(said)):
             self._unsaid.append((slot, encode(said)))
             if len(self._unsaid) == 1:
@@ -173,13 +174,14 @@ class PendingRequests:
             self._loop.call_later(SEND_AGAIN_S, self._say_rest)
 
     def lose(self, is_lost: Callable[[int], bool]) -> None:
-        """No answers will come from the replicas in some slots."""
+        """Fail with `RequestLost` the calls that were sent to the slots for which `is_lost` holds.
+        """
         self._unsaid = deque(one for one in self._unsaid if not is_lost(one[0]))
         lost = [away.future for away in self._away.values() if is_lost(away.slot)]
         fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
 
     def stop(self, error: EngineError) -> None:
-        """The engine has stopped: whoever waits hears it."""
+        """Fail all calls, because the engine has stopped."""
         self._unsaid.clear()
         for away in self._away.values():
             if not away.future.done():
@@ -187,13 +189,13 @@ class PendingRequests:
 
 
 class RunAt(msgspec.Struct, frozen=True):
-    """A run of another replica, as far as a caller needs it."""
+    """Identifies a run in a forwarded error, until `Engine` replaces it with a handle."""
 
     ordinal: int
 
 
 def value_of(answered: CallReply | Unread) -> Any:
-    """Return an answer that is none of an error; raise the error."""
+    """Return a successful reply, or raise the error that it carries."""
     if isinstance(answered, Unread):
         raise unreadable_answer(answered.text)
     if not isinstance(answered, ErrorReply):

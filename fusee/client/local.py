@@ -1,7 +1,7 @@
-"""Calls into a running engine: each returns once what it tells is committed.
+"""Execute client requests on this engine.
 
-Everything that leaves here waits at the engine's gate for the ticket it depends on,
-refusals included. When the engine stops, every waiter gets `EngineStopped`.
+Every answer, including a refusal, waits at the engine's gate until the state that it depends on is
+committed. When the engine stops, every waiting call gets `EngineStopped`.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ _CONTINUED, _FAILED, _NO_PRESSURE = Status.CONTINUED, Status.FAILED, Pressure.NO
 
 
 class LocalDispatcher:
-    """The calls of one engine, on its loop."""
+    """Executes requests on one engine. Use it on the application's loop.
+
+    `check_usable` raises if the engine may not take calls, and `on_bug` stops the engine.
+    """
 
     def __init__(
         self,
@@ -68,15 +71,15 @@ class LocalDispatcher:
         self._warn = warn
         self._on_bug = on_bug
         self.entropy = entropy
-        """Makes the identities of calls that bring none."""
+        """Generates the IDs of calls that come without one."""
         self._confirm = confirm
-        """Asks the group whether this engine still leads; None where nobody else can."""
+        """Asks a quorum whether this engine is still the primary; None if it is standalone."""
         self.finding: SearchService | None = None
-        """Asks the run store; None where there is none."""
+        """Answers lists and counts; None if there is no run store."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._unheard = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
-        """How many calls wait for the pressure to fall."""
+        """How many calls are waiting for the log's backpressure to end."""
         self._room: asyncio.Event = asyncio.Event()
         self._python = python
         self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
@@ -98,13 +101,13 @@ class LocalDispatcher:
         return self.core.log.format_level
 
     def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
-        """Carry out a request on this engine; see `api.requests.Caller`."""
+        """Execute a request on this engine; see `Caller.call`."""
         return self._handlers[type(request)](request)
 
     # ------------------------------------------------------------ waiting
 
     async def _wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
-        """Wait for one answer; `begin` is given the function that takes it."""
+        """Call `begin` with a callback, and return the value that is passed to that callback."""
         future: asyncio.Future[Any] = self._loop.create_future()
         self._guarded(begin, partial(self._answer, future))
         return await self._heard(future)
@@ -122,13 +125,14 @@ class LocalDispatcher:
             self._waiters.discard(future)
 
     async def _confirmed(self) -> None:
-        """Wait until a quorum says that this engine led when it looked (Q-1, CA-2, K-2).
+        """Wait until a quorum confirms that this engine is still the primary (Q-1, CA-2, K-2).
 
-        For answers that tell what is. An ack needs none: its own record is committed.
+        An answer that reports state needs this, or a deposed primary could report stale state. An
+        acknowledgement does not, because its own record is committed.
         """
         if self._confirm is None:
             return
-        if self.core.gate.shut:  # Who is between two waits was not told why (CA-10).
+        if self.core.gate.shut:  # A call between two waits has missed the stop (CA-10).
             self._check_usable()
         future: asyncio.Future[bool] = self._loop.create_future()
         self._confirm(partial(self._answer, future))
@@ -136,11 +140,10 @@ class LocalDispatcher:
             raise NotPrimary("this replica has lost the lead; the answer is the next primary's")
 
     def _guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call into the engine. What it does not refuse but trips over stops it.
+        """Call into the engine, and stop the engine if that raises anything but a refusal.
 
-        A call that broke off may have left half of a change in memory, and nothing that
-        rests on that may ever commit. A damaged run is met before anything changes: only who
-        asked for it hears of that.
+        An interrupted call may have left half of a change in memory, and nothing that depends on it
+        may commit. A corrupt run is detected before anything changes, so it fails only this call.
         """
         try:
             return call(*args, **kwargs)
@@ -151,19 +154,19 @@ class LocalDispatcher:
             raise
 
     async def committed(self, ticket: Ticket) -> None:
-        """Wait until everything up to `ticket` survives."""
+        """Wait until everything up to `ticket` is committed."""
         future: asyncio.Future[None] = self._loop.create_future()
         self.core.gate.when(ticket, partial(self._answer, future), None)
         await self._heard(future)
 
     def lose(self, error: NotPrimary) -> None:
-        """The engine leads no more: by and by all waiters hear it, and ask who does."""
+        """Fail all waiting calls, in batches, because this engine is no longer the primary."""
         waiters, self._waiters = self._waiters, set()
         fail_in_batches(self._loop, waiters, lambda: error)
         self._room.set()
 
     def stop(self, error: EngineStopped) -> None:
-        """The engine has stopped: every waiter hears it."""
+        """Fail all waiting calls, because the engine has stopped."""
         for future in self._waiters:
             if not future.done():
                 future.set_exception(error)
@@ -202,7 +205,7 @@ class LocalDispatcher:
         return self.core.log.pressure is not _NO_PRESSURE
 
     async def _refusing(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Make a call of the engine; a refusal leaves once what it rests on is committed."""
+        """Call into the engine; raise a refusal only once the state behind it is committed."""
         try:
             return self._guarded(call, *args, **kwargs)
         except SignalRefusal as refused:
@@ -271,11 +274,11 @@ class LocalDispatcher:
         return deleted
 
     async def _accept_outcomes(self, request: requests.Outcomes) -> None:
-        """Record what functions of an earlier primary have finished, where it is still wanted.
+        """Record the step outcomes of an earlier primary, for the steps that are still pending.
 
-        Returns once that is durable, so that the sender may forget the outcomes.
+        Returns once they are durable, so that the sender may forget them.
         """
-        # Loaded here: an engine that is alone has no earlier primary.
+        # Imported here because a standalone engine has no earlier primary.
         from fusee.engine.outcome_transfer import accept
 
         await self._admit()
@@ -284,7 +287,7 @@ class LocalDispatcher:
         await self._confirmed()  # A primary that is itself deposed may not know these steps.
 
     async def _query(self, request: requests.Query) -> bytes:
-        """Ask a run; the answer waits until the state it reads is durable."""
+        """Call a query handler; the answer waits until the state that it read is durable."""
         self._check_usable()
         workflow_id, ordinal, name, payload = astuple(request)
         answer = await self._wait(
@@ -339,7 +342,7 @@ class LocalDispatcher:
         return await self._found(lambda finding: finding.count(wanted))
 
     async def _found(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
-        # First, for then the engine has heard of all that its node had decided (FR-2).
+        # Confirm first: afterwards the engine knows all that its node had decided (FR-2).
         await self._confirmed()
         self._check_usable()
         assert self.finding is not None, "an engine without a run store lists nothing"
@@ -348,7 +351,7 @@ class LocalDispatcher:
         def take(answer: asyncio.Task[T]) -> None:
             error = None if answer.cancelled() else answer.exception()
             if future.done():
-                return  # The engine has stopped meanwhile, or nobody waits any more.
+                return  # The engine has stopped, or the caller has been cancelled.
             if error is None:
                 future.set_result(answer.result())
             else:
@@ -396,9 +399,9 @@ class LocalDispatcher:
             if found.closed_status is not _CONTINUED:
                 break
             following = table.follow(*key)
-            if following is None:  # It was deleted while the waiters were told of this end.
+            if following is None:  # It was deleted while the waiters were being woken.
                 raise not_found(table, *key)
-            self._check_usable()  # Who is between two waits is not told of a stop or a lost lead.
+            self._check_usable()  # A call between two waits misses a stop or a failover.
             found, following = following, None
         if found.closed_status is _FAILED:
             self._unheard.hear(f"{found.workflow_id}/{found.ordinal}")

@@ -1,4 +1,4 @@
-"""The end of a run as whoever waits for it gets it: a value, or an error."""
+"""Wait for the result of a run, decode it, and log the failures that no caller waits for."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 UNHEARD_S = 1.0
-"""So long whoever started a run has to ask for its result, before the log tells of the failure."""
+"""How long a caller has to ask for the result of a failed run before the failure is logged."""
 UNHEARD_MAX = 1_000
 
 
 async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str) -> T:
-    """Wait for the end of a run, and no longer than a timeout."""
+    """Await the end of a run. Raises TimeoutError after `timeout`."""
     if timeout is None:
         return await waiting
     timeout_s = seconds(timeout)
@@ -50,7 +50,7 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
 
 
 def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
-    """Return the value a run ended with, or raise what it ended by."""
+    """Return the result of a run that has ended, or raise the error that says how it ended."""
     if closed.status == Status.COMPLETED:
         return codec.decode(closed.payload)
     match Status(closed.status):
@@ -58,7 +58,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
             error = decode_failure(closed.payload)
             name = type(error).__name__
             if isinstance(error, StepFailed) and error.type:
-                name = error.type  # Its class cannot be rebuilt here, but has a name.
+                name = error.type  # The original class cannot be rebuilt here.
             raise WorkflowFailed(f"run {key} failed: {name}: {text_of(error)}") from error
         case Status.TERMINATED:
             raise WorkflowTerminated(f"run {key} was terminated: {closed.reason}")
@@ -71,17 +71,17 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
 
 
 class UnobservedFailures:
-    """Failures that nobody waited for: the log tells of those that nobody asks for soon, either.
+    """Logs the failure of a run unless a caller asks for its result within a second.
 
-    A run may fail before its caller, whom `start` has just told of it, can ask for the result. So
-    may one that continues another.
+    The delay is needed because a run may fail before the caller of `start` can ask for the result.
+    The same holds for a run that continues another.
     """
 
     def __init__(self, core: Core, loop: asyncio.AbstractEventLoop) -> None:
         self._core = core
         self._loop = loop
         self._failures: dict[str, str] = {}
-        """What the code did, by run."""
+        """A description of the failure, by run key."""
         self._timer: asyncio.TimerHandle | None = None
         core.on_unheard = self._note
 
@@ -94,11 +94,11 @@ class UnobservedFailures:
             self._timer = self._loop.call_later(UNHEARD_S, self.tell)
 
     def hear(self, run_key: str) -> None:
-        """Somebody gets the end of a run."""
+        """A caller has received the result of a run, so do not log its failure."""
         self._failures.pop(run_key, None)
 
     def tell(self) -> None:
-        """Tell of all that nobody has asked for."""
+        """Log the failures that no caller has asked for."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -109,7 +109,7 @@ class UnobservedFailures:
 
 
 class ResultWaiters:
-    """The subscriptions of one replica. Lives on the application's loop."""
+    """Lets all callers on a backup that wait for the same run share one forwarded call."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -118,7 +118,7 @@ class ResultWaiters:
     async def wait(
         self, workflow_id: str, ordinal: int, ask: Callable[[], Coroutine[Any, Any, Closed]]
     ) -> Closed:
-        """Return how a run ended; only the first who waits for it has to `ask`."""
+        """Return the record that closed a run. Only the first waiter's `ask` is called."""
         key = workflow_id, ordinal
         end = self._ends.get(key)
         if end is None:
@@ -135,7 +135,7 @@ class ResultWaiters:
 
 
 class _End:
-    """One subscription to the end of a run."""
+    """The shared task that waits for one run, and the number of its waiters."""
 
     __slots__ = ("task", "waiters")
 

@@ -1,10 +1,8 @@
-"""Calls that found no primary who answers: a few of them try again, for all that wait.
+"""Hold the calls that found no primary, and pace their retries.
 
-    lost ──> wait ──a pause──> a hundred try ──> lost again ──> wait, longer
-                                    └── none of them is back: a primary has taken them ──┐
-             another replica leads ──────────────────────────────────────────────────────┴─> all go
-
-A try costs both its replicas some 50 µs, and ten thousand may wait until a quorum is back (CA-6).
+A retry costs about 50 µs on each of two replicas, and 10,000 calls may wait for a quorum. So after
+each pause only the oldest 100 retry. If they come back, the pause doubles. If none comes back, a
+primary has taken them, and all others retry. All calls also retry when a role changes (CA-6).
 """
 
 from __future__ import annotations
@@ -18,32 +16,33 @@ from fusee.client.waiters import settle
 
 PAUSE_S_MIN = 0.005
 PAUSE_S_MAX = 0.25
-"""A primary-to-be may still read what it inherits: it is asked again after a growing pause."""
+"""The longest pause. Retries are needed because a new primary may still be reading the log."""
 TRIES_MAX = 100
 
 
 class RetryQueue:
-    """Where the calls of one replica wait for a primary. Lives on the application's loop."""
+    """The calls of one replica that are waiting for a primary. Use it on the application's loop."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.changes = 0
-        """How often it was time for everybody to try again."""
+        """How often `retry_all` or `stop` was called."""
         self._loop = loop
-        self._waiting: dict[asyncio.Future[None], None] = {}  # In the order in which they came.
+        self._waiting: dict[asyncio.Future[None], None] = {}  # In order of arrival.
         self._timer: asyncio.TimerHandle | None = None
         self._pause_s = PAUSE_S_MIN
         self._has_tried = self._is_lost = False
-        """Some have tried since the last pause; somebody has come back from that."""
+        """Whether calls retried after the last pause, and whether any of them came back."""
 
     def check_room(self) -> None:
-        """Raise `Overloaded` if too many wait already."""
+        """Raise `Overloaded` if the queue is full."""
         if len(self._waiting) >= WAITING_CALLS_MAX:
             raise Overloaded("too many calls wait for a primary already; try again later")
 
     async def wait(self, changes: int, until_s: float | None) -> None:
-        """Return when a call is to try again, or its time is up.
+        """Return when the call should retry, or at the loop time `until_s`.
 
-        `changes` is what there were when it tried: what has come since is not waited for.
+        `changes` is the counter's value before the last attempt. If it has changed since, this
+        returns at once.
         """
         if changes != self.changes:
             return
@@ -60,7 +59,7 @@ class RetryQueue:
             self._waiting.pop(turn, None)
 
     def change(self) -> None:
-        """Another replica leads, or nobody: all try again, some in each iteration."""
+        """Let all calls retry, in batches, because the primary has changed."""
         self.changes += 1
         if self._timer is not None:
             self._timer.cancel()
@@ -68,7 +67,7 @@ class RetryQueue:
         self._let_go(len(self._waiting))
 
     def stop(self) -> None:
-        """There is nothing to wait for any more."""
+        """Wake all calls, because the engine has stopped."""
         self.changes += 1
         for turn in self._waiting:
             if not turn.done():

@@ -1,12 +1,12 @@
-"""Takes a call to whoever leads, until it is answered.
+"""Route each call of a replica to the primary, and retry it after a failover.
 
-    call ── who leads? ──┬── this engine ──────────────> Client
-                         ├── another ──> Outgoing ─ ─ ─> Serving, of that replica
-                         └── nobody: wait for a role to change
+    call ── who is primary? ──┬── this engine ─────> LocalDispatcher
+                              ├── another replica ─> PendingRequests ─ ─ > ForwardedRequestHandler
+                              └── unknown ─────────> RetryQueue, until a role changes
 
-A call survives its primary: it is sent again to the next one, with the same request or signal
-id, so that it is one start and one signal however often it arrives (CA-1). After 30 s nobody
-knows, and the caller is told so (SD-3).
+A retry keeps the request or signal ID, so the call takes effect once however often it arrives
+(CA-1). After 30 s without an answer, the caller gets `OutcomeUnknown` or `NoQuorum` (SD-3). A
+backup never answers from its own state (Q-10).
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 CALL_S = 30.0
-"""How long a call looks for a primary that answers it."""
+"""How long a call is retried before it fails."""
 _TOO_MANY = "too many calls are on their way to the primary; try again later"
 _REPLACED = "this replica was replaced: only the others reach a primary"
 _OVERLOADED = "the primary is overloaded, and one before may have done what was asked"
@@ -63,7 +63,7 @@ _REPEAT = "repeat the call with the same id"
 
 
 class RequestRouter:
-    """Takes the calls of one engine of a group, on its loop."""
+    """The `Caller` of an engine in a group. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -90,20 +90,20 @@ class RequestRouter:
             Delete: self._delete,
             Result: self._result,
         }
-        """Requests that need more than to be sent, and sent again."""
+        """The requests that need preparation before they can be retried safely."""
         transport.listen(self._hear, self._disconnected)
 
     # ------------------------------------------------------------ what happens around it
 
     def role_changed(self) -> None:
-        """Another replica leads, this one does, or nobody: whoever waits looks again."""
+        """The primary has changed or is unknown: retry every call that is waiting."""
         primary = self._roles.primary
         self._outgoing.lose(lambda slot: slot != primary)
         self._calls.change()
         self._results.change()
 
     def stop(self, error: EngineError) -> None:
-        """The engine has stopped: every waiter hears it."""
+        """Fail all calls, because the engine has stopped."""
         self._handler.close()
         self._outgoing.stop(error)
         self._calls.stop()
@@ -128,7 +128,7 @@ class RequestRouter:
             case Answer():
                 self._outgoing.answered(slot, said)
             case _:
-                pass  # The rest of it is on its way.
+                pass  # More parts will follow.
 
     def _disconnected(self, slot: int) -> None:
         self._handler.disconnected(slot)
@@ -142,12 +142,12 @@ class RequestRouter:
         return self._here.core.log.format_level
 
     def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
-        """Carry out a request on the primary; see `api.requests.Caller`."""
+        """Execute a request on the primary; see `Caller.call`."""
         route = self._routes.get(type(request), self._execute)
         return route(request)
 
     def _start(self, request: Start) -> Coroutine[Any, Any, StartReply]:
-        # It always waits for the commit: its caller may ask another primary for the result.
+        # Always wait for the commit: the caller may ask a later primary for the result.
         return self._execute(replace(request, is_acknowledged=True))
 
     async def _signal(self, request: Signal) -> bool:
@@ -155,8 +155,9 @@ class RequestRouter:
         given = self._here.entropy(16).hex() if signal_id is None else signal_id
         request = replace(request, signal_id=check_id(given, what="signal_id"))
         self._check_usable()
-        # The newest run now: sent again after a failover, the signal must not reach a later one.
-        if ordinal is not None or signal_id is None:  # No run before has an id made just now.
+        # Note the newest run now, so that a retry cannot deliver the signal to a second run.
+        # No earlier run can know an ID that was just made.
+        if ordinal is not None or signal_id is None:
             newest = ordinal or max(1, committed_ordinal(self._here.core, workflow_id))
         else:
             try:
@@ -167,7 +168,7 @@ class RequestRouter:
 
     async def _delete(self, request: Delete) -> Deleted:
         if request.ordinal is None:
-            # The newest run now: sent again after a failover, the call must not mean a later one.
+            # Fix the ordinal now, so that a retry cannot delete a later run.
             try:
                 ordinal = await self._execute(Newest(request.workflow_id))
             except RunNotFound as error:
@@ -178,7 +179,7 @@ class RequestRouter:
         return await self._execute(request)
 
     async def forward_outcomes(self, outcomes: list[StepOutcome]) -> None:
-        """Offer step outcomes to the primary, however long it takes until there is one."""
+        """Send step outcomes to the primary, waiting without limit until there is one."""
         await self._execute(Outcomes(outcomes), wait_s=None, has_waited=True)
 
     def _result(self, request: Result) -> Coroutine[Any, Any, tuple[int, Closed]]:
@@ -188,9 +189,9 @@ class RequestRouter:
         return within(ending, request.timeout_s, request.workflow_id)
 
     async def _end_of(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
-        """Wait for the end of a run. However many wait on a backup, one of them asks."""
+        """Wait for a run to end. All waiters for one run on a backup share one forwarded call."""
         if ordinal is None:
-            # The newest run now: a later one must not answer for it after a failover.
+            # Fix the ordinal now, so that a retry cannot return the result of a later run.
             ordinal = await self._execute(Newest(workflow_id), wait_s=None)
         request = Result(workflow_id, ordinal)
         if was_taken := self._roles.takes_calls:
@@ -212,12 +213,13 @@ class RequestRouter:
         wait_s: float | None = CALL_S,
         has_waited: bool = False,
     ) -> T:
-        """Carry out a request on the primary, and send it again after each failover.
+        """Execute a request on the primary, and retry it after each failover.
 
-        `again` takes the place of `request` once that may have been carried out. A request that
-        `has_waited` goes on waiting where there is no room (CA-4).
-        Raises `OutcomeUnknown` for one with an identity that may have been carried out, else
-        `NoQuorum`, and `Overloaded` where too many look for a primary.
+        `again` replaces `request` once that may have been executed. If the queues are full, a
+        request that `has_waited` keeps waiting, and any other raises `Overloaded` (CA-4).
+
+        After `wait_s`, this raises `OutcomeUnknown` for a write that may have been executed, and
+        `NoQuorum` otherwise.
         """
         identity = request.identity
         until_s = None if wait_s is None else self._loop.time() + wait_s
@@ -256,14 +258,14 @@ class RequestRouter:
         raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
 
     def _may_try(self, until_s: float | None) -> bool:
-        """Whether there is time left, and a primary to be hoped for (CA-11)."""
+        """Return whether there is time left, and this replica can still reach a primary (CA-11)."""
         if until_s is not None and self._loop.time() >= until_s:
             return False
         self._check_usable()
         return not self._roles.is_replaced
 
     async def _forward(self, request: Request[T], until_s: float | None) -> T:
-        """Send a request to the primary. Raises `RequestLost` if there is none, too."""
+        """Send a request to the primary. Also raises `RequestLost` if no primary is known."""
         primary = self._roles.primary
         if primary is None:
             raise RequestLost(may_have_begun=False)

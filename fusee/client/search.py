@@ -1,9 +1,8 @@
-"""Lists and counts of an engine: asked of its run store, beside the application's loop.
+"""Answer lists and counts from the run store, in a background thread.
 
-    call ── the store has what was committed at its arrival ──> Finder, in a thread ──> answer
-
-One query at a time has the connection, and the others wait for it: each may look at a million runs.
-A query that nobody waits for any more is broken off.
+A query first waits until the store has everything that was committed when the query arrived.
+Queries then share one connection and run one at a time, because each may read a million runs. A
+query whose caller is cancelled is interrupted.
 """
 
 from __future__ import annotations
@@ -35,10 +34,10 @@ T = TypeVar("T")
 
 
 class Store(Protocol):
-    """What is asked of the keeper of a run store."""
+    """The part of `BatchApplier` that queries use."""
 
     def when_applied(self, op: int, then: Callable[[BaseException | None], object]) -> None:
-        """Call `then` once the store has a batch, or with the reason why it will not."""
+        """Call `then(None)` once the store has applied a batch, or `then(error)` if it cannot."""
         ...
 
 
@@ -62,7 +61,7 @@ class SearchableStore(Protocol):
 
 
 class SearchService:
-    """Answers queries for the runs of one engine, on its loop."""
+    """Answers the lists and counts of one engine. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -74,8 +73,7 @@ class SearchService:
         wake: Wake,
         code: Sequence[tuple[str, str]],
     ) -> None:
-        """`feed` hands to the store whatever is committed, at once. `code` is
-        `SearchExecutor`'s."""
+        """`feed` passes all committed batches to the store. `code` is for `SearchExecutor`."""
         self._code = code
         self._feed = feed
         self._core = core
@@ -148,12 +146,12 @@ class SearchService:
         await done
 
     def break_off(self) -> None:
-        """End what is under way: the store is about to be closed."""
+        """Interrupt the running query, because the store is about to be closed."""
         if self._finder is not None:
             self._finder.break_off()
 
     def close(self) -> None:
-        """Answer nothing any more. After the store, which in memory has the same connection."""
+        """Close the connection. Close the store first: in memory, it uses the same connection."""
         if self._finder is None:
             return
         # Python's sqlite3 must not close a connection that another thread uses.
@@ -168,7 +166,7 @@ class SearchService:
 
 
 def held_of(runs: Iterable[RunState | Finished]) -> Held:
-    """Return why runs cannot move, of those that cannot."""
+    """Return the reason for each of these runs that is held."""
     return {
         (run.workflow_id, run.ordinal): run.held.reason
         for run in runs

@@ -1,7 +1,7 @@
-"""Telling many waiters that they wait in vain, without keeping the application's loop.
+"""Wake many waiting calls in batches, so that the application's loop stays responsive.
 
-Each of them asks the next primary then, which takes some 15 µs. Thousands of them at once would
-stop everything else in the process right when the lead is lost.
+After a failover each call retries, which takes about 15 µs. Thousands at once would block
+everything else in the process.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 TOLD_MAX = 100
-"""So many are told in one iteration of the loop."""
+"""How many futures are completed in one iteration of the loop."""
 
 
 def fail_in_batches(
@@ -31,7 +31,7 @@ def settle(
     waiters: Iterable[asyncio.Future[Any]],
     end: Callable[[asyncio.Future[Any]], object],
 ) -> None:
-    """The same with another end than an error."""
+    """Call `end` on each future that is not done, in batches like `fail_in_batches`."""
     left = deque(waiters)
 
     def go_on() -> None:

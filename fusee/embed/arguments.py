@@ -60,7 +60,7 @@ def cluster_of(loaded: LoadedConfig) -> Cluster | None:
 
 def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster | None:
     if cluster is None and config.cluster is not None:
-        # Imported here: an engine that is alone needs neither sockets nor TLS.
+        # Imported here because a standalone engine needs neither sockets nor TLS.
         from fusee.runtime.cluster import Cluster
 
         cluster = Cluster(**asdict(config.cluster))

@@ -1,8 +1,4 @@
-"""`start`, `run`, `get`, `options`: the calls that begin runs and find them, with their types.
-
-Said once for whatever carries them to an engine: `Engine` itself, and the simulator, whose
-engines come and go.
-"""
+"""The calls that start, find and delete runs. `Engine` and the simulator both inherit them."""
 
 from __future__ import annotations
 
@@ -30,7 +26,7 @@ R = TypeVar("R")
 
 
 class EngineCalls:
-    """What `Engine` offers to whoever starts runs."""
+    """The calls of an engine. A subclass supplies `_start` and `_client`."""
 
     _options: StartOptions
 
@@ -43,17 +39,28 @@ class EngineCalls:
         request_id: str | None = None,
         search: Iterable[SearchChange] | None = None,
     ) -> Self:
-        """Return this engine with options for `start` and `run`.
+        """Return a view of this engine whose `start` and `run` use the given options.
 
-        on_conflict: when a run of the ID is open: "fail", "use_existing",
-        "terminate_existing". version: of the workflow, default the one given. request_id: makes a
-        repeated start the same start. search: what new runs are found by from their start,
-        `[customer.set("anna")]`; see `SearchKey`.
+        An option that is left out keeps its value from this view.
 
-        reuse: when the last run of the ID has ended. The default, "allow_failed_only", starts a new
-        run unless that one completed, whatever `on_conflict` says. The new run calls every step
-        again, with new idempotency keys. "reject" raises `AlreadyFinished` instead: use it for work
-        that must not happen twice, such as a payment. "allow" always starts a new run.
+        Args:
+            on_conflict: What to do if a run of the ID is open. "fail" (the default) raises
+                `AlreadyRunning`, "use_existing" returns that run, and "terminate_existing"
+                terminates it and starts a new one.
+            reuse: What to do if the last run of the ID has ended, whatever `on_conflict` says.
+                "allow_failed_only" (the default) starts a new run unless that one completed. The
+                new run calls every step again, with new idempotency keys. "reject" raises
+                `AlreadyFinished` instead: use it for work that must not happen twice, such as a
+                payment. "allow" always starts a new run.
+            version: The version of the workflow to start. The default is the version of the
+                definition that is passed to `start`.
+            request_id: Makes the start safe to retry: starts with the same workflow ID and request
+                ID create one run.
+            search: The initial search attributes of new runs, such as `[customer.set("anna")]`; see
+                `SearchKey`.
+
+        Raises:
+            ValueError: An option has an invalid value.
         """
         view = object.__new__(type(self))
         view.__dict__.update(self.__dict__)
@@ -63,26 +70,47 @@ class EngineCalls:
     async def start(
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> Run[R]:
-        """Start a run; return once that is durable.
+        """Start a run, and return its handle once the start is durable.
 
-        Raises `AlreadyRunning`, `AlreadyFinished` (their `.run` is the run that is there),
-        `UnknownWorkflow`, `PayloadMismatch`, `EncodeError`, `StorageFull`.
+        Args:
+            workflow: A workflow that was passed to `Engine.open`.
+            workflow_id: Your name for this work, 1 to 512 bytes. An ID has at most one open run.
+            *args: The workflow's arguments after `ctx`.
+            **kwargs: The workflow's keyword arguments.
+
+        Raises:
+            AlreadyRunning: A run of this ID is open. The error's `run` is its handle.
+            AlreadyFinished: The `reuse` option forbids another run. The error's `run` is the handle
+                of the last one.
+            UnknownWorkflow: The workflow or its version is not registered.
+            PayloadMismatch: The arguments do not match the workflow's signature.
+            EncodeError: An argument cannot be stored.
+            StorageFull: The disk is nearly full.
+            Overloaded: The engine has too much work waiting. Nothing was started.
+            NoQuorum: In a group, no primary answered for 30 s. Nothing was started.
+            OutcomeUnknown: In a group, the run may have been started. Retry with the error's
+                `request_id`.
         """
         return await self._start(workflow, workflow_id, args, kwargs, is_acknowledged=True)
 
     async def run(
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
     ) -> R:
-        """Start a run and wait for its result. Raises what `start` and `Run.result` raise."""
+        """Start a run and return its result.
+
+        It takes the arguments of `start`, and raises the errors of `start` and `Run.result`.
+        """
         # The result waits for a later ticket than the start, so it acknowledges both.
         run = await self._start(workflow, workflow_id, args, kwargs, is_acknowledged=False)
         return await run.result()
 
     def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> Run[R]:
-        """Return a handle of the newest run of an ID; nothing is looked up yet.
+        """Return a handle for the newest run of an ID, without checking that there is one.
 
-        A workflow's name serves for workflows that are not registered here; its results
-        then come as plain JSON values.
+        Args:
+            workflow: The workflow, which gives the result its type. Pass its name if this process
+                lacks the code; the result is then a plain JSON value.
+            workflow_id: The ID that was passed to `start`.
         """
         check_id(workflow_id, what="workflow ID")
         if isinstance(workflow, str):
@@ -99,43 +127,65 @@ class EngineCalls:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> RunList:
-        """Return runs as an async iterator, the newest first: `engine.runs("Total > 100")`.
+        """Return an async iterator over the runs that match a query, newest first.
 
-        query: see docs/search.md. match: values that runs must have, `[customer.set(name)]`; the
-        way for values that come from outside. limit: how many runs at most, all without it.
-        cursor: that of an earlier list of the same query, which this one goes on with. This, or
-        going through the list, raises `BadQuery` for a query that makes no sense, `StorageFull`
-        while the disk takes nothing for the run store, and `Overloaded` while that fails otherwise.
+        Args:
+            query: A filter such as `"Total > 100"`; see docs/search.md. The default matches all
+                runs.
+            match: Search attributes that the runs must have, such as `[customer.set(name)]`. Use it
+                for untrusted values, instead of formatting them into `query`.
+            limit: The largest number of runs to return. The default is all of them.
+            cursor: The `cursor` of an earlier list with the same query, to continue that list.
+
+        Raises:
+            BadQuery: The query is invalid. This and the other errors may also be raised while
+                iterating.
+            StorageFull: The run store cannot be updated because its disk is full.
+            Overloaded: The run store cannot be updated for another reason, or too many queries are
+                in progress.
         """
         return RunList(self._client(), matching(query, match, cursor), limit)
 
     async def count(self, query: str = "", *, match: Iterable[SearchChange] = ()) -> RunCount:
-        """Return how many runs match, and how many of each group: "GROUP BY status".
+        """Count the runs that match a query, by group if it ends in "GROUP BY status" or the like.
 
-        Arguments and errors are those of `runs`.
+        The arguments and errors are those of `runs`.
         """
         wanted = matching(query, match)
         return await self._client().call(Count(wanted.query, wanted.keys))
 
     async def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
-        """Return a run with the runs that it is linked with: those that it continues or that
-        continue it, and those under the IDs that it has sent signals to.
+        """Return a run together with the runs that are linked to it.
 
-        Without an ordinal it is the newest run of the ID. Raises `RunNotFound`.
+        Those are the runs that it continues or that continue it, and the runs of the IDs to which
+        it has sent signals.
+
+        Args:
+            workflow_id: The ID of the run.
+            ordinal: Which run of the ID, counted from 1. The default is the newest.
+
+        Raises:
+            RunNotFound: There is no such run.
         """
         check_id(workflow_id, what="workflow ID")
         return await tree_of(self._client(), workflow_id, check_ordinal(ordinal))
 
     async def delete(self, workflow_id: str, ordinal: int | None = None) -> bool:
-        """Delete a run that has ended, with its journal and everything that is known of it.
+        """Delete a run that has ended, with its journal, and return once the deletion is durable.
 
-        Returns once that is durable; False if the run was gone already. Without an ordinal it is
-        the newest run of the ID. Those of a list: `await engine.delete(row.id, row.ordinal)`.
+        To delete a run from a list, call `await engine.delete(row.id, row.ordinal)`.
 
-        In a group False does not prove that somebody else deleted it: a call that is sent again
-        after a failover may find gone what it has deleted itself. Either way the run is gone.
+        Args:
+            workflow_id: The ID of the run.
+            ordinal: Which run of the ID, counted from 1. The default is the newest.
 
-        Raises `StillRunning` for a run that is open, and `RunNotFound` where there never was one.
+        Returns:
+            True if this call deleted the run, and False if it was already gone. In a group, a call
+                that is retried after a failover may return False for a run that it deleted itself.
+
+        Raises:
+            StillRunning: The run is open.
+            RunNotFound: There never was such a run.
         """
         check_id(workflow_id, what="workflow ID")
         return (await self._client().call(Delete(workflow_id, check_ordinal(ordinal)))).was_there
@@ -149,9 +199,9 @@ class EngineCalls:
         *,
         is_acknowledged: bool,
     ) -> Run[R]:
-        """Start a run; with `is_acknowledged` false, perhaps return before it is durable."""
+        """Start a run. Unless `is_acknowledged`, this may return before the start is durable."""
         raise NotImplementedError
 
     def _client(self) -> Caller:
-        """Return what carries the calls of a run."""
+        """Return the transport that executes this engine's requests."""
         raise NotImplementedError

@@ -58,19 +58,19 @@ R = TypeVar("R")
 
 
 class _OpenState:
-    """What opening creates. Views from `options(...)` share it, even if they were made before."""
+    """The state that opening creates. All views from `options(...)` share it, even earlier ones."""
 
     def __init__(self) -> None:
         self.life: Runtime | None = None
         self.founding: PendingOpen | None = None
-        """What opens an engine whose group may be founded later."""
+        """Opens a replica, whose group may not have been initialized yet."""
         self.systemd: SystemdNotifier | None = None
         self.health_server: HealthServer | None = None
         self.bridge = LoopBridge()
 
 
 class Engine(EngineCalls):
-    """Runs workflows in this process, durably.
+    """Runs durable workflows in this process.
 
     Create it with `Engine.open`, and enter it with `async with`. Code without an event loop enters
     it with `with`, and makes its calls through `engine.sync`.
@@ -121,38 +121,54 @@ class Engine(EngineCalls):
         accept_unknown_workflows: bool | UnsetType = UNSET,
         telemetry: bool | UnsetType = UNSET,
     ) -> Engine:
-        """Return an engine on a directory, or on ":memory:"; enter it to open it.
+        """Create an engine. It opens its directory when you enter it with `async with` or `with`.
 
         Without `path`, every setting that is not an argument comes from the `FUSEE_*` variables,
         then from `fusee.toml`, then from its default (docs/configuration.md). With `path`, no file
         and no variable is read unless `config` is given too.
 
-        config: the file to read, or an `EngineConfig` to use instead of file and variables.
-        workflows: those that it can start, and replay.
-        drain: how long closing waits for step functions, default 10 s.
-        sync_threads, async_steps: how many step functions run at a time, default 32 and 1,000.
-        step_processes: how many worker processes run steps with `process=True`, default one for
-            each CPU that this process may use.
-        memory_bytes: what runs may take, estimated, default 512 MiB. Above it some that wait leave,
-            and come back by replay.
-        journal_operations, journal_bytes: beyond them a run is held, default 100,000 and 256 MiB.
-        on_stop: what follows when the engine stops, as after a failed write. With "raise" the
-            process goes on: waiting and later calls raise `EngineStopped`, `stopped` has the cause,
-            and the application should end. "exit" ends the process at once, with code 70.
-        blocked_after: how long code may keep the event loop before a warning shows its stack,
-            default 2 s. None warns never.
-        cluster: makes it one replica of a group; see `Cluster`.
-        health: where probes are answered by HTTP, "host:port", from before the log is read until
-            the engine is closed. True is 127.0.0.1:7003. See also `Engine.health`.
-        wait: with "ready" entering waits until the group answers calls, however long. With
-            "listening" calls wait instead, 30 s at most: then `NotInitialised` or `NoQuorum`.
-        systemd_notify: report readiness and feed the watchdog of a `Type=notify` unit.
-        telemetry: False keeps the engine out of the application's OpenTelemetry provider.
-        accept_unknown_workflows: during a rolling deploy, accept a start that another replica has
-            the code for, and hold the run until such a replica leads (docs/cluster.md).
+        Args:
+            path: The data directory, or ":memory:" for an engine that stores nothing.
+            workflows: The workflows that this engine can start and replay.
+            config: The configuration file to read, or an `EngineConfig` to use instead of the file
+                and the variables.
+            drain: How long closing waits for running step functions. The default is 10 s.
+            sync_threads: How many sync step functions run at a time. The default is 32.
+            async_steps: How many async step functions run at a time. The default is 1,000.
+            step_processes: How many worker processes run steps with `process=True`. The default is
+                one for each CPU that this process may use.
+            memory_bytes: The estimated memory that runs may use. Above it, waiting runs leave
+                memory and are replayed when they are needed. The default is 512 MiB.
+            journal_operations: A run with more operations is held. The default is 100,000.
+            journal_bytes: A run with a larger journal is held. The default is 256 MiB.
+            on_stop: What happens when the engine stops, for example after a failed write. With
+                "raise" (the default), waiting and later calls raise `EngineStopped`, `stopped` has
+                the cause, and the application should exit. "exit" ends the process at once with
+                code 70.
+            blocked_after: How long code may block the event loop before a warning shows its stack.
+                The default is 2 s; None turns the warning off.
+            cluster: Makes this engine one replica of a group; see `Cluster`.
+            health: The "host:port" at which health probes and metrics are served over HTTP, from
+                before recovery until the engine is closed. True means 127.0.0.1:7003. See also
+                `Engine.health`.
+            wait: With "ready", entering a replica waits without limit until its group answers
+                calls. With "listening" (the default), each call waits instead, and raises
+                `NotInitialised` or `NoQuorum` after 30 s.
+            systemd_notify: Report readiness to systemd and feed the watchdog of a `Type=notify`
+                unit.
+            accept_unknown_workflows: During a rolling deploy, accept a start of a workflow that
+                only another replica has, and hold the run until such a replica is the primary
+                (docs/cluster.md).
+            telemetry: False stops the engine from reporting to the application's OpenTelemetry
+                provider.
 
-        Argument errors and `ConfigError` are raised here. Entering raises `DirectoryLocked`,
-        `DirectoryRefused` and `AcknowledgedDataLost`, and OSError where an address is taken.
+        Raises:
+            ValueError: An argument is invalid.
+            ConfigError: The file or a variable is invalid.
+            DirectoryLocked: On entering: another engine has the directory open.
+            DirectoryRefused: On entering: the directory cannot be used; the message says why.
+            AcknowledgedDataLost: On entering: the log is corrupt, or committed data is missing.
+            OSError: On entering: an address cannot be bound.
         """
         settings, cluster = resolve_config(
             config,
@@ -220,7 +236,7 @@ class Engine(EngineCalls):
         if not self._joins_group:
             await life.open()
             return
-        # Loaded here: an engine that is alone has nobody to wait for.
+        # Imported here because a standalone engine never waits for a group.
         from fusee.runtime.backends.bootstrap import PendingOpen
 
         self._state.founding = PendingOpen(life, self._opening)
@@ -252,14 +268,20 @@ class Engine(EngineCalls):
         return SyncEngine(self, self._state.bridge)
 
     async def close(self, drain: Duration | None = None) -> None:
-        """Close: no new work, running step functions finish up to `drain`, then are cut off.
+        """Close the engine. Open runs continue when the directory is opened again.
 
-        Always returns, within one and a half times the drain, and a little later where the
-        disk hangs. A function that is cut off is a crash re-run after the next open, not an
-        attempt. Idempotent: who calls it second returns when the first does.
+        The engine refuses new work and waits for the running step functions. A function that is
+        still running after `drain` is cancelled. It runs again later, as after a crash, and this
+        does not count as an attempt.
 
-        The primary of a group hands over the lead first. All runs of the group wait for that, so
-        functions get half of the drain; what is cut off runs again on the next primary.
+        The primary of a group first hands over to another replica. All runs of the group wait for
+        that, so functions get only half of `drain` before they are left to the next primary.
+
+        This method always returns, within 1.5 times `drain`, or a little later if the disk hangs. A
+        second call returns when the first does.
+
+        Args:
+            drain: How long to wait for step functions. The default is the `drain` setting.
         """
         if self._state.life is not None:
             if self._state.systemd is not None:
@@ -269,16 +291,17 @@ class Engine(EngineCalls):
                     await self._state.founding.end()
                 await self._state.life.close(seconds(self.config.drain if drain is None else drain))
             finally:
-                self._end_reports()  # Last of all: probes are told that the engine closes.
+                self._end_reports()  # Last, so that probes see the engine closing.
 
     @property
     def stopped(self) -> BaseException | None:
-        """What stopped the engine, None while it runs and after an ordinary close."""
+        """The error that stopped the engine; None while it runs and after a normal close."""
         return None if self._state.life is None else self._state.life.stopped
 
     @property
     def life(self) -> Runtime:
-        """The open parts of the engine, for the command line and for tests."""
+        """The internals of the open engine, for the command line and for tests. Not a public API.
+        """
         if self._state.life is None or not self._state.life.was_opened:
             raise EngineError(NOT_OPEN)
         return self._state.life
@@ -287,10 +310,10 @@ class Engine(EngineCalls):
 
     @functools.cached_property
     def health(self) -> HealthApp:
-        """The health of this engine as an ASGI application: `app.mount("/health", engine.health)`.
+        """An ASGI application for probes and metrics: `app.mount("/health", engine.health)`.
 
-        Answers before the engine is opened, and after it is closed. Without `health=`, the engine
-        measures its runs and steps from the first use of this property.
+        It also answers before the engine is opened and after it is closed. Without the `health`
+        setting, the engine records metrics from the first use of this property.
         """
         from fusee.admin.health.asgi import HealthApp
 
@@ -303,7 +326,7 @@ class Engine(EngineCalls):
         return HealthApp(self._observer().look)
 
     def _observer(self, wake: Wake | None = None) -> HealthMonitor:
-        # Loaded here: most engines are asked nothing, and need not pay for it.
+        # Imported here because most engines serve no probes.
         from fusee.runtime.health import HealthMonitor
 
         return HealthMonitor(
@@ -395,7 +418,7 @@ class Engine(EngineCalls):
         version = self._options.version or workflow.version
         found = self._registry.find(workflow.name, version)
         if found is None:
-            self._registry.newest(workflow.name)  # Says so when the name itself is unknown.
+            self._registry.newest(workflow.name)  # Raises if the name itself is unknown.
             known = ", ".join(self._registry.versions(workflow.name))
             raise UnknownWorkflow(
                 f"workflow {workflow.name}@{version} is not registered (registered: {known})"
@@ -415,7 +438,7 @@ def _assemble(
         if path == MEMORY:
             return assemble_memory
         return functools.partial(assemble_directory, Path(path))
-    # Loaded here: an engine that is alone needs neither sockets nor TLS.
+    # Imported here because a standalone engine needs neither sockets nor TLS.
     from fusee.runtime.backends.replicated import assemble_member
 
     return functools.partial(assemble_member, Path(path), cluster, surroundings, opening)

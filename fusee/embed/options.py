@@ -14,14 +14,14 @@ from fusee.sdk.ops.search import SearchChange, check_count, collect
 
 
 class StartOptions(msgspec.Struct, frozen=True):
-    """What was set so far."""
+    """The start options of one view of an engine."""
 
     policy: StartPolicy = StartPolicy()
     version: str | None = None
     request_id: str | None = None
     search: tuple[SearchChange, ...] = ()
     attributes: Attributes = {}
-    """What a new run is found by: the result of `search`. All those runs share it, unchanged."""
+    """The search attributes that `search` gives. New runs share this dict and never change it."""
 
     def updated(
         self,
@@ -31,7 +31,7 @@ class StartOptions(msgspec.Struct, frozen=True):
         request_id: str | None,
         search: Iterable[SearchChange] | None,
     ) -> StartOptions:
-        """Return these options with what is given replaced. Raises `ValueError`."""
+        """Return a copy with the given options replaced. Raises `ValueError` for a bad one."""
         for name, value, allowed in (
             ("on_conflict", on_conflict, get_args(OnConflict)),
             ("reuse", reuse, get_args(Reuse)),

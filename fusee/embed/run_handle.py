@@ -1,4 +1,4 @@
-"""`Run`: a handle of one run, held by whoever talks to it."""
+"""`Run`: the handle through which an application talks to one run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ O = TypeVar("O")  # noqa: E741 - output
 
 
 class Run(Generic[R]):
-    """One run of a workflow. Cheap, stateless; cancelling a wait on it never touches the run."""
+    """A handle for one run of a workflow. `Engine.start` and `Engine.get` return it.
+
+    A handle is cheap and holds no state of the run. Cancelling a call on it never cancels the run.
+    """
 
     __slots__ = ("_client", "_codec", "id", "input_differs", "ordinal", "started_by_me")
 
@@ -41,20 +44,29 @@ class Run(Generic[R]):
         self.id = workflow_id
         """The workflow ID."""
         self.ordinal = ordinal
-        """Which run of the ID, from 1; None is the newest at each call."""
+        """Which run of the ID this is, counted from 1. None means the newest at each call."""
         self.started_by_me = started_by_me
-        """Whether this call started the run, not an earlier one."""
+        """Whether the `start` that returned this handle created the run, rather than found it."""
         self.input_differs = input_differs
-        """Whether the run was found instead of started, and has another input than was given."""
+        """Whether `start` found an existing run whose input differs from the one given."""
 
     def __repr__(self) -> str:
         return f"<run {self.id}{'' if self.ordinal is None else f'/{self.ordinal}'}>"
 
     async def result(self, timeout: Duration | None = None) -> R:
-        """Wait for the run's result; return it once it is durable.
+        """Wait for the run to end, and return its result once that is durable.
 
-        Raises `WorkflowFailed` from the workflow's own exception, `WorkflowTerminated`,
-        `WorkflowCancelled`, `RunNotFound`; TimeoutError when `timeout` passes first.
+        If the run continues as a new one, this waits for the last run of the chain.
+
+        Args:
+            timeout: How long to wait. The default is no limit.
+
+        Raises:
+            WorkflowFailed: The workflow raised an exception, which is the `__cause__`.
+            WorkflowTerminated: The run was terminated.
+            WorkflowCancelled: The run was cancelled.
+            RunNotFound: There is no such run.
+            TimeoutError: `timeout` has passed. The run itself continues.
         """
         timeout_s = None if timeout is None else seconds(timeout)
         ordinal, closed = await self._client.call(Result(self.id, self.ordinal, timeout_s))
@@ -74,10 +86,19 @@ class Run(Generic[R]):
     async def signal(
         self, signal: Sending[Any] | str, value: Any = None, /, *, signal_id: str | None = None
     ) -> None:
-        """Send a signal; return once it is durable.
+        """Send a signal to the run, and return once the signal is durable.
 
-        The same `signal_id` twice is one signal. Raises `WorkflowFinished`, `RunNotFound`,
-        `Backlogged`, and `EncodeError` for a value of another type.
+        Args:
+            signal: A `Signal`, or its name.
+            value: The signal's value.
+            signal_id: Makes the call safe to retry: the run receives only the first signal with
+                this ID.
+
+        Raises:
+            WorkflowFinished: The run has ended.
+            RunNotFound: There is no such run.
+            Backlogged: The run has too many unread signals.
+            EncodeError: The value does not have the signal's type.
         """
         typed = signal_of(signal)
         payload = call_at_level(self._client.format_level, typed.encode, value)
@@ -90,10 +111,17 @@ class Run(Generic[R]):
     @overload
     async def query(self, query: str, value: Any = None, /) -> Any: ...
     async def query(self, query: Asking[Any, Any] | str, value: Any = None, /) -> Any:
-        """Ask the run; the answer comes once the state it reads is durable.
+        """Call a query handler of the run, and return its answer once the state it read is durable.
 
-        Raises `UnknownHandler`, `QueryFailed` from the handler's exception, `RunHeld`,
-        `RunNotFound`.
+        Args:
+            query: A `Query`, or its name.
+            value: The handler's argument, if it takes one.
+
+        Raises:
+            UnknownHandler: The run has registered no handler for this query.
+            QueryFailed: The handler raised an exception, which is the `__cause__`.
+            RunHeld: The run is held, so its code cannot answer.
+            RunNotFound: There is no such run.
         """
         typed = query_of(query)
         level = self._client.format_level
@@ -102,14 +130,23 @@ class Run(Generic[R]):
         return typed.decode(answer)
 
     async def describe(self) -> RunInfo:
-        """Return what the run is and what it waits for. Raises `RunNotFound`."""
+        """Return the run's status and what it is waiting for.
+
+        Raises:
+            RunNotFound: There is no such run.
+        """
         return (await self._client.call(Show(self.id, self.ordinal)))[0]
 
     async def journal(self, *, full_inputs: bool = True) -> list[JournalEntry]:
-        """Return the run's operations in the order its code called them. Raises `RunNotFound`.
+        """Return the run's operations, in the order in which its code called them.
 
-        Large inputs may be stored as differences from earlier ones. The newest 256 MiB of them
-        are rebuilt, or none with `full_inputs=False`; see `JournalEntry.input_base` for the others.
+        Args:
+            full_inputs: Large inputs may be stored as differences from earlier ones. True rebuilds
+                the newest 256 MiB of them, and False none. See `JournalEntry.input_base` for those
+                that are not rebuilt.
+
+        Raises:
+            RunNotFound: There is no such run.
         """
         request = Show(self.id, self.ordinal, with_journal=True, full_inputs=full_inputs)
         return (await self._client.call(request))[1]

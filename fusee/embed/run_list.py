@@ -1,4 +1,4 @@
-"""`engine.runs(...)`: a list that is read page by page while it is gone through."""
+"""`RunList`: the result of `engine.runs(...)`, which is fetched page by page during iteration."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ if TYPE_CHECKING:
 
 
 class RunList:
-    """Runs that match a query: `async for row in engine.runs("status = 'failed'")`.
+    """The runs that match a query: `async for row in engine.runs("status = 'failed'")`.
 
-    Each page is as of the moment when it is read. Runs that begin meanwhile do not move the others.
+    Each item is a `RunListRow`. Each page shows the state at the moment when it is fetched. Runs
+    that start during the iteration do not cause other runs to be skipped or repeated.
     """
 
     def __init__(
@@ -38,8 +39,8 @@ class RunList:
         self._rows: list[RunListRow] = []
         self._is_done = False
         self.cursor: str | None = wanted.cursor
-        """Where the next list of this query goes on, once all rows of this one have been read; None
-        where there are no more runs."""
+        """After the last row, pass this to `engine.runs` with the same query to continue the list.
+        It is None if there are no more runs."""
 
     def __aiter__(self) -> Self:
         return self
@@ -63,10 +64,10 @@ class RunList:
 
 
 def matching(query: str, match: Iterable[SearchChange], cursor: str | None = None) -> ListRequest:
-    """Return a query for runs that have these values as well. Raises `BadQuery`.
+    """Return a request for the runs that match both `query` and `match`. Raises `BadQuery`.
 
-    Values do not pass through a text that somebody put together, and their keys are declared by
-    whoever asks: that no run has one yet is no mistake.
+    The values are added to the parsed query, so they need no quoting. Their keys are declared in
+    the request, so it is not an error if no run has such a key yet.
     """
     if not isinstance(query, str):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"query={query!r}: pass a text, or leave it out for all runs")

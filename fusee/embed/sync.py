@@ -1,6 +1,7 @@
 """`engine.sync`: the calls of an engine for code without an event loop.
 
-Each method blocks until its namesake on `Engine` or `Run` has ended on the engine's loop.
+Each method runs the method of the same name of `Engine` or `Run` on the engine's loop, and blocks
+until that returns.
 """
 
 from __future__ import annotations
@@ -47,12 +48,16 @@ class SyncEngine:
         self._bridge = bridge
 
     def open(self, *, lock_timeout: Duration = 0) -> None:
-        """Open the engine on an event loop in a background thread; do nothing if it is open there.
+        """Open the engine on an event loop in a background thread, unless it is already open there.
 
         The engine stays open until `close` is called or the last non-daemon thread ends.
 
-        lock_timeout: how long to wait if another process has the directory, as the previous worker
-            of a web server does during a reload. After that, `DirectoryLocked` is raised.
+        Args:
+            lock_timeout: How long to wait if another process has the directory open, as the
+                previous worker of a web server does during a reload.
+
+        Raises:
+            DirectoryLocked: The directory is still locked after `lock_timeout`.
         """
         self._bridge.open(self._engine, seconds(lock_timeout))
 

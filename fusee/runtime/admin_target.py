@@ -1,4 +1,4 @@
-"""The engine as operators see it, and the socket they ask at."""
+"""Answer the requests of the `fusee` command, and listen for them at `owner.sock`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class OwnerTarget:
         self._life.check_usable()
 
     def info(self) -> OwnerInfo:
-        """Say who owns the directory and how many runs there are."""
+        """Return the owning process, its workflows, and its numbers of open and held runs."""
         life = self._life
         open_runs = life.core.table.open_runs()
         return OwnerInfo(
@@ -55,7 +55,7 @@ class OwnerTarget:
         return self._life.client.format_level
 
     async def call(self, request: Request[R]) -> R:
-        """Carry out a request, on the primary if this engine is a backup."""
+        """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, Start):
             request = cast("Request[R]", self._checked_start(request))
         return await self._life.client.call(request)
@@ -69,7 +69,7 @@ class OwnerTarget:
         return encode_answer(await answer_request(self, request))
 
     def _checked_start(self, request: Start) -> Start:
-        """An operator has no code: choose the version, and check the arguments against it."""
+        """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
         registry = self._life.registry
         newest = registry.newest(request.workflow)
@@ -90,8 +90,8 @@ class OwnerTarget:
 
 
 def serve(life: Runtime, directory: Path) -> AdminServer | None:
-    """Listen in the directory. What goes wrong is reported and never keeps an engine closed."""
-    # Loaded here: an engine in memory has no socket and need not pay for one.
+    """Listen at the directory's socket. A failure is logged, and the engine opens without it."""
+    # Imported here because an engine in memory has no socket.
     from fusee.admin.socket.address import SOCKET_FILE
     from fusee.admin.socket.server import AdminServer
 

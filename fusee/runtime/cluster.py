@@ -1,4 +1,4 @@
-"""`Cluster`: which replica of a group this is, and where all of them are."""
+"""`Cluster`: the replicas of a group, and which of them this process is."""
 
 from __future__ import annotations
 
@@ -19,28 +19,38 @@ from fusee.vr.state import ProtocolTiming
 
 
 class Cluster:
-    """A group of one, three or five replicas of an application, one of them this process.
+    """A group of one, three or five replicas of an application, one of which is this process.
 
         Cluster("a", {"a": "10.0.0.1:7001", "b": "10.0.0.2:7001", "c": "10.0.0.3:7001"},
                 name="orders", certificates="/etc/fusee/tls")
 
-    me: this replica. replicas: where each can be reached by the others, "host:port". name: the
-    cluster's. certificates: the directory that has `ca.pem`, `<me>.pem` and `<me>.key`, as
-    `fusee cluster certs` makes them, or cert-manager's `ca.crt`, `tls.crt` and `tls.key`.
-    listen: what to bind, default this replica's own address.
-    plain: True talks without TLS, for networks that are secured otherwise; on loopback that
-    needs no word. cert_file, key_file, ca_file: the three PEM files by name, instead of the
-    directory or to override one of its files.
-
-    silence_timeout: how long backups wait for a silent primary before they replace it, from 150 ms
-    to one hour. It matters for a host that hangs; a killed process is noticed at once.
-    max_silence_timeout: the limit for back-off. If a primary was replaced because its process
-    paused, the group waits twice that pause for the next few minutes, but no longer than this. The
-    default is 60 s, or `silence_timeout` if that is longer. Equal values turn back-off off.
-    Both are durations: "500ms", a timedelta, or seconds. Give every replica the same values.
-
     A group of one is as durable as its disk, and `fusee cluster grow` makes it three while it runs.
-    Once the group is founded its own table of members counts, not these addresses.
+    Once the group is initialized, its own member table is used instead of these addresses.
+
+    Timeouts are durations: "500ms", a timedelta, or seconds. Give every replica the same values.
+
+    Args:
+        me: The name of this replica.
+        replicas: The name of each replica, and the "host:port" at which the others reach it.
+        name: The name of the cluster.
+        certificates: A directory with `ca.pem`, `<me>.pem` and `<me>.key`, as `fusee cluster certs`
+            creates them, or with cert-manager's `ca.crt`, `tls.crt` and `tls.key`.
+        listen: The address to bind. The default is this replica's own address.
+        plain: True allows connections without TLS, on a network that is secured in another way. It
+            is not needed if all addresses are on loopback.
+        silence_timeout: How long backups wait for a silent primary before they replace it, from 150
+            ms to one hour. It matters for a host that hangs; a killed process is noticed at once.
+        max_silence_timeout: The limit for back-off. If a primary was replaced because its process
+            paused, the group waits twice that pause for the next few minutes, but no longer than
+            this. The default is 60 s, or `silence_timeout` if that is longer. Equal values turn
+            back-off off.
+        cert_file: This replica's certificate (PEM), instead of the one in `certificates`.
+        key_file: The certificate's private key (PEM), instead of the one in `certificates`.
+        ca_file: The cluster's certificate authority (PEM), instead of the one in `certificates`.
+
+    Raises:
+        ValueError: The arguments do not describe a valid group, or it needs TLS and has no
+            certificates.
     """
 
     def __init__(
@@ -102,7 +112,7 @@ class Cluster:
             )
 
     def tls(self) -> Tls | None:
-        """Return what secures the connections, None without certificates. Raises `TlsRefused`."""
+        """Load the TLS settings, or return None without certificates. Raises `TlsRefused`."""
         return None if self.tls_files is None else Tls(self.tls_files)
 
 

@@ -179,14 +179,14 @@ class Setting:
     """One key of the configuration."""
 
     key: str
-    """As in a file, with its table: "cluster.me"."""
+    """The key as it is written in a file, with its table: "cluster.me"."""
     type: SettingType
     description: str
     default: Any
 
     @property
     def is_required(self) -> bool:
-        """Whether its table cannot do without it."""
+        """Whether it has no default, and must be set if its table is used."""
         return self.default is MISSING
 
     @property
@@ -222,7 +222,7 @@ SETTINGS = {
 
 
 def check_config(config: EngineConfig) -> None:
-    """Check each value by itself. `Cluster` checks how those of its table fit together."""
+    """Check each value on its own. `Cluster` checks that the cluster's values fit together."""
     for setting in SETTINGS.values():
         value = setting.value_in(config)
         if value is not MISSING:

@@ -48,7 +48,7 @@ class LoadedConfig:
     origins: Mapping[str, str]
     """For each key that was set, its variable, or its file and line."""
     warnings: tuple[str, ...]
-    """About variables that look like misspelt settings."""
+    """Warnings about variables that look like misspelt settings."""
 
 
 @dataclass(frozen=True, slots=True)

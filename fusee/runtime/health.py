@@ -1,7 +1,7 @@
-"""An engine's vitals, from before it is opened until after it is closed.
+"""Collect an engine's `Vitals` for health probes, from before it opens until after it closes.
 
-Whoever asks has an `HealthMonitor` of its own, on its own thread. It reads what the engine and the
-node publish, and leaves no trace there.
+Each health endpoint has its own `HealthMonitor` on its own thread. A monitor only reads what the
+engine and the node publish.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class HealthMonitor:
-    """Looks at one engine for one who asks. All calls come from one thread."""
+    """Reads the vitals of one engine for one endpoint. Use it from a single thread."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class HealthMonitor:
         clock: Clock,
         wake: Wake | None,
     ) -> None:
-        """`wake` reaches the application's loop; None for who is on it."""
+        """`wake` reaches the application's loop; pass None if the monitor runs on that loop."""
         self._opening = opening
         self._life = life
         self._clock = clock
@@ -45,7 +45,7 @@ class HealthMonitor:
         self._trail = ApplyLagTracker()
 
     def look(self) -> Vitals:
-        """Return how the engine is now."""
+        """Return the engine's current vitals."""
         opening = self._opening
         cluster, tls = opening.cluster, opening.tls
         vitals = Vitals(
@@ -75,7 +75,7 @@ class HealthMonitor:
 
     def _lag_ms(self, status: NodeStatus, controller: Controller) -> float | None:
         committed_op = status.commit_op if status.is_leading else status.told_op
-        # Who leads has made all there is.
+        # A primary has produced every committed batch, so it is never behind.
         taken_op = status.commit_op if controller.leads else controller.folded_op
         return self._trail.look(taken_op, committed_op, self._clock.monotonic_ns())
 
@@ -85,7 +85,7 @@ def _certificate_of(tls: Tls) -> Certificate:
 
 
 def _why_stopped(life: Runtime, status: NodeStatus | None) -> str:
-    """The node's own word comes first: the loop on which the engine hears of it may hang."""
+    """Also ask the node, because the loop on which the engine learns of a stop may be hanging."""
     if life.stopped is not None:
         return repr(life.stopped)
     if status is None or status.condition is not Condition.STOPPED or life.core.closing:

@@ -1,7 +1,8 @@
-"""The life of one open engine: opening, running, stopping, closing.
+"""`Runtime`: open an engine, wire its parts together, stop it after a failure, and close it.
 
-Opening and closing are written so that every way out releases what was taken: the lock, the
-device, threads, coroutines. Close always returns.
+Every path out of opening and closing releases what was acquired: the lock, the device, threads and
+coroutines. Closing always returns. `Runtime` does not know whether the engine is standalone or
+replicated; its `Backend` does.
 """
 
 from __future__ import annotations
@@ -53,22 +54,22 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
 FLUSH_S_MIN = 0.5
-"""Closing waits half the drain for the disk, but at least so long; then the disk hangs."""
+"""Closing waits for the disk for half of the drain time, but at least this long."""
 WAITS = 20
-"""The time is waited in so many parts. An application that blocks its loop, as many do when they
-end, uses up one of them however long it takes: that is not the disk's doing."""
+"""That wait is split into this many parts. Many applications block their loop while they exit; such
+a pause then uses up only one part, however long it is."""
 
 Assemble = Callable[["Clock", Wake], "Backend | Awaitable[Backend]"]
 """Opens the backend of an engine, given its clock and a way to reach its event loop."""
 
 
 class Runtime:
-    """Everything that exists while an engine is open."""
+    """The parts of one open engine."""
 
     client: Caller
-    """Takes the calls of this engine, whoever answers them."""
+    """Takes this engine's calls to the engine that executes them, which may be another replica."""
     here: LocalDispatcher
-    """Answers them, where this engine leads."""
+    """Executes calls on this engine."""
     core: Core
     scheduler: Scheduler
     pump: Pump
@@ -97,7 +98,7 @@ class Runtime:
         self._assemble = assemble
         self.filing: StoreFeeder | None = None
         self.services: list[Service] = []
-        """Those that have started, in that order."""
+        """The services that have started, in that order."""
         self.wants_metrics = False
         self.measurements: Measurements | None = None
         """What the engine has measured; None until it is open and has a health endpoint."""
@@ -105,10 +106,10 @@ class Runtime:
         self._generation = fork.generation
         self._end: asyncio.Future[None] = loop.create_future()
         self.was_opened = False
-        """Whether opening succeeded; true also after the end."""
+        """Whether opening has succeeded. It stays true after closing."""
 
     async def open(self) -> None:
-        """Open: recover the runs, lead a new view, and let open runs go on."""
+        """Open the backend, wire the core, and start the services."""
         install_run_semantics()
         check_ordered_set()
         assembled = self._assemble(self.surroundings.clock, self.wake_loop)
@@ -130,7 +131,7 @@ class Runtime:
         self.was_opened = True
 
     def enable_metrics(self) -> None:
-        """Measure the work from now on, or from the opening. Idempotent."""
+        """Record metrics from now on, or from when the engine opens. Idempotent."""
         if self.wants_metrics:
             return
         self.wants_metrics = True
@@ -213,7 +214,7 @@ class Runtime:
         self.core.storage_full = is_low
 
     def _turned(self) -> None:
-        """After each iteration: resume what waited for room, and schedule the housekeeping."""
+        """After each iteration: schedule the next tick, and resume work that waited for room."""
         self.member.after_iteration()
         self.housekeeping.note_activity()
         if self.runner.has_waiting:
@@ -226,7 +227,7 @@ class Runtime:
             service.tick()
 
     def check_usable(self) -> None:
-        """Raise when the engine cannot take calls: closed, stopped, forked, another loop."""
+        """Raise if the engine is closed or stopped, or is called from a fork or another loop."""
         if self.stopped is not None:
             raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
         if self._closed or not self.was_opened:
@@ -242,7 +243,7 @@ class Runtime:
     # ------------------------------------------------------------ stopping
 
     def _on_stop(self, stopped: Stopped) -> None:
-        """The log has stopped: gates never open, waiters hear it, health fails."""
+        """The log has stopped: shut the gate for good, and fail all waiting calls."""
         cause = stopped.reason
         self.stopped = cause if cause is not None else EngineStopped()
         self.core.gate.shut_for_good()
@@ -257,7 +258,7 @@ class Runtime:
             os._exit(EXIT_CODE_STOPPED)
 
     def fail(self, error: BaseException) -> None:
-        """The engine was to open while the application ran already, and could not."""
+        """Report that opening has failed in the background, after the application had started."""
         self.stopped = error
         LOGGER.critical("the engine could not be opened and its process should end: %r", error)
         if self.config.on_stop == "exit":
@@ -271,7 +272,7 @@ class Runtime:
     # ------------------------------------------------------------ closing
 
     async def close(self, drain_s: float) -> None:
-        """Close; see `Engine.close`. Who comes second waits for the first."""
+        """Close the engine; see `Engine.close`. A second call waits for the first."""
         if self._closed or not self.was_opened:
             if self._closed and not self._end.done():
                 await asyncio.wait((self._end,))
@@ -292,7 +293,7 @@ class Runtime:
         return directory is None or directory.is_owner
 
     async def _drain(self, drain_s: float) -> None:
-        """Let running functions finish, then cut them off; write what they brought."""
+        """Let running step functions finish, cut off the rest, and commit the results."""
         try:
             await self.member.drain(drain_s)
         finally:
@@ -304,7 +305,7 @@ class Runtime:
         await flush_rest(self.assembly.node, self.here, drain_s / 2)
 
     def _finish(self) -> None:
-        """Release everything. Runs on every way out, does not wait, and leaves nothing undone."""
+        """Release everything without waiting, even if one of the releases raises."""
         with ExitStack() as releases:
             releases.callback(self._end.set_result, None)
             releases.callback(self.assembly.release)
@@ -314,7 +315,7 @@ class Runtime:
             self.pump.close()
             self.housekeeping.close()
             self.runner.stop()
-            # Runs replayed only to be asked something are in no table, but wait for a turn.
+            # A run that is replayed only for a query is in the ready queue, but not in the table.
             for run in [*self.core.table.in_memory(), *self.core.ready]:
                 if isinstance(run, RunState):
                     unload(self.core, run)
@@ -324,7 +325,7 @@ class Runtime:
 
 
 async def flush_rest(node: EngineNode, client: LocalDispatcher, timeout_s: float) -> None:
-    """Write what is left. A disk that fails or hangs now must not keep close from returning."""
+    """Commit what is left in the log, but give up if the disk fails or hangs."""
     part_s, waits = max(FLUSH_S_MIN, timeout_s) / WAITS, 0
     with suppress(EngineStopped, NotPrimary):
         while node.uncommitted and node.stopped is None and waits < WAITS:

@@ -29,7 +29,7 @@ def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Held:
         NO_CODE,
         f"run {run.key} is of {facts.workflow}@{facts.version}, which is not registered "
         f"(registered versions: {versions}); open the engine with that version",
-        is_meant=registry.is_empty,  # As by a command that only brings a signal.
+        is_meant=registry.is_empty,  # For example, a command that only sends a signal.
     )
 
 
@@ -43,7 +43,7 @@ class Loader:
         entropy: Callable[[int], bytes],
         python: str,
     ) -> None:
-        """`core_of` returns the engine, which is made after its loader."""
+        """`core_of` returns the engine's core, which is created after its loader."""
         self._registry = registry
         self._core_of = core_of
         self.entropy = entropy
@@ -80,7 +80,7 @@ class Loader:
         """Encode the arguments of the next run, and return a function that makes its start."""
         started, find = run.facts(), self._registry.find
         version = version or started.version
-        # Of a version that is not here the next run says so, and waits for it.
+        # If that version is not registered, the next run is held until it is.
         code = find(started.workflow, version) or find(started.workflow, started.version)
         assert code is not None, "the code that calls this is registered"
         payload = code.signature.check(args, kwargs)

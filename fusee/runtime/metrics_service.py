@@ -121,7 +121,7 @@ class MetricsService(Service):
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
             try:
                 life.surroundings.run_aside(partial(self._read_disk, directory.path), "fusee-usage")
-            except RuntimeError:  # The system gives no more threads now.
+            except RuntimeError:  # The system cannot start a thread now.
                 self._is_reading_disk = False
 
     def _read_disk(self, directory: Path) -> None:

@@ -29,13 +29,18 @@ Args = TypeVarTuple("Args")
 WRITE_TURNS = 8
 """An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
 GATHER_NS = 10_000_000
-"""No later than this behind the last one an iteration ends with a flush, whatever waits."""
+"""The longest time for which flushes are put off, however many turns are ready."""
 _NO_PLACE_DELAY_S = 1.0
-"""How soon a seal is tried again that found its segment full."""
+"""The pause before a seal is retried that found its segment full."""
 
 
 class FlushCoalescer:
-    """Says at the end of each iteration whether its groups wait for those of the next."""
+    """Lets several iterations share one batch while many turns are ready (GN-11).
+
+    A batch of any size costs a write and, in a group, two messages and some thread switches on each
+    replica: as much as ten to twenty steps. When runs are queueing for turns anyway, fewer batches
+    shorten that queue.
+    """
 
     __slots__ = ("_flushed_ns", "_monotonic_ns", "turns")
 
@@ -46,10 +51,10 @@ class FlushCoalescer:
         """How many turns wait for the next flush."""
 
     def goes_on(self, turns: int, turns_ahead: int) -> bool:
-        """Return whether to leave out a flush, after so many turns and before so many more.
+        """Return whether to skip this flush, after `turns` turns and with `turns_ahead` ready.
 
-        Twice as many must be ahead as were gathered: they keep the engine at work during the
-        commit, and a run waits less for its batch than it will for its next turn.
+        More than twice as many turns must be ready as are waiting for the flush. They keep the
+        engine busy during the commit, and a run waits less for its batch than for its next turn.
         """
         now_ns = self._monotonic_ns()
         self.turns += turns
@@ -60,7 +65,7 @@ class FlushCoalescer:
 
 
 class Pump:
-    """Turns one engine on the application's loop."""
+    """Drives one engine on the application's loop."""
 
     def __init__(
         self,
@@ -99,7 +104,8 @@ class Pump:
         self._sealed_at_batch = 0
 
     def wake(self) -> None:
-        """Run soon, on the application's loop. Called there only."""
+        """Schedule an iteration, unless one is scheduled. Call it only on the application's loop.
+        """
         if not self._scheduled and not self._closed:
             self._scheduled = self._core.is_awake = True
             self._loop.call_soon(self._run)
@@ -127,7 +133,7 @@ class Pump:
             self._run()
 
     def close(self) -> None:
-        """Never run again."""
+        """Stop iterating, and cancel the timers."""
         self._closed = True
         self._hooks.restore()
         for handle in (self._timer, self._seal):
@@ -142,7 +148,7 @@ class Pump:
         self.guarded(self._iterate)
 
     def guarded(self, work: Callable[[], None]) -> None:
-        """Do work of the engine, and stop the engine if it raises."""
+        """Call `work`, and stop the engine if it raises."""
         try:
             work()
         except BaseException as error:
@@ -164,13 +170,13 @@ class Pump:
                 turns = scheduler.run_turns(turns_left, self._yield_gil if node.busy else None)
             finally:
                 _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
-            # At least one a round: retries without delay go round without any turn.
+            # Count at least one a round: retries without a delay take no turn.
             turns_left -= turns or 1
             if core.starting:
                 while core.starting:
                     start_attempt(core.starting.popleft())
                 if ready and turns_left > 0:
-                    continue  # What read-only steps brought may share this flush.
+                    continue  # The results of read-only steps may share this flush.
             if gathering and (ready or gathering.turns) and self._gathers(gathering, turns_left):
                 break
             flushed = node.flush()
@@ -207,7 +213,7 @@ class Pump:
         if self._timer is not None:
             self._timer.cancel()
         self._timer_due_us = due_us
-        # Due times are wall-clock times: somebody may set the clock meanwhile.
+        # Due times are wall-clock times, so wake up regularly in case the clock is set.
         delay_s = (due_us - self._core.log.now_us()) / 1e6
         self._timer = self._loop.call_later(
             min(max(delay_s, 0.0), self._clock_look_s), self._timer_rang
@@ -233,5 +239,5 @@ class Pump:
         if was_idle and node.seal_if_idle():
             return
         if node.needs_seal and node.stopped is None:
-            # Idle and not sealed: the segment is full, and the next one may be long in coming.
+            # Idle but not sealed: the segment is full, and the next one may take a while.
             self._arm_seal(_NO_PLACE_DELAY_S if was_idle else self._seal_delay_s)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class Service:
-    """A part that the engine starts, gives time for upkeep, and closes.
+    """A part that the engine starts, ticks for background work, and closes.
 
     The engine keeps its services in a list. It starts and ticks them in that order, and closes
     those that have started in the reverse order. All calls come from the application's loop.
@@ -14,7 +14,8 @@ class Service:
         """Begin. If this raises, the engine does not open, and `close` is not called."""
 
     def tick(self) -> None:
-        """Do upkeep. Called every 50 ms or so while the engine works, and never while it idles."""
+        """Do background work. Called about every 50 ms while the engine is active; never if idle.
+        """
 
     def close(self) -> None:
         """Release everything, within a bounded time and without raising."""

@@ -1,6 +1,7 @@
-"""The services of an open engine, and the list that says which ones it has.
+"""The list of an open engine's services, and the small services that have no module of their own.
 
-To add a part that lives as long as the engine, write a `Service` and add it to `services_of`.
+To add a part that lives as long as the engine, write a `Service` and add it to `services_of`. A
+service that only one kind of backend needs goes into that backend's `create_services`.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ class AdminSocketService(Service):
         self._server = serve(self._life, self._directory)
 
     def close(self) -> None:
-        """Remove the socket before the lock goes: the next owner makes a socket of its own."""
+        """Remove the socket before the lock is released, when the next owner may create its own."""
         if self._server is not None:
             self._server.shut()
 

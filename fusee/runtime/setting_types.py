@@ -31,9 +31,9 @@ class SettingType:
     schema: Mapping[str, Any]
     """The JSON Schema of its values in a file."""
     check: Callable[[Any], object]
-    """Raises ValueError or TypeError, which says what would be right."""
+    """Raises a ValueError or TypeError that says what a valid value looks like."""
     parse: Callable[[str], Any] = str
-    """Converts the text of a variable or of a TOML string. Returns other text for `check`."""
+    """Converts the text of a variable or a TOML string. Invalid text is returned for `check`."""
     is_path: bool = False
     """In a file, a relative path starts at the directory of that file."""
 

@@ -1,4 +1,4 @@
-"""Tell systemd how the engine is, for units with `Type=notify` and `WatchdogSec=`."""
+"""Report the engine's state to systemd, for units with `Type=notify` and `WatchdogSec=`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 EXTEND_EVERY_S = 5.0
-"""While the engine opens, it asks this often for three times as much time."""
+"""While the engine opens, it extends the start timeout this often, by three times this period."""
 
 
 class SystemdNotifier:

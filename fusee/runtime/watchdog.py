@@ -1,12 +1,10 @@
-"""Code that blocks the application's loop is reported while it still does (T-9, T-11).
+"""Warn about code that blocks the application's loop, while it is still blocking (T-9, T-11).
 
-    look ── a turn ── look ── the same turn ── ... ── the same turn for too long: warn, once
+A separate thread samples which turn is running. It times a turn from the first sample that sees it,
+so a warning is never early, and is late by at most one interval.
 
-A thread of its own looks, since the loop cannot. A turn is timed from the first look that sees
-it, so the warning is late by at most one look and never early.
-
-Whoever else blocks the loop stops all runs as well: a step above all that is an `async def` and
-calls a library that is not. So the loop is asked whether it turns, at each look at nobody's turn.
+Other code can block the loop too, most often an `async def` step that calls a blocking library. So
+when no turn is running, the thread posts a callback to the loop and measures the delay.
 """
 
 from __future__ import annotations
@@ -27,9 +25,9 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 LOOKS = 4
-"""How many times a turn is looked at before it is said to block."""
+"""How many samples are taken within `blocked_after`."""
 PLACES_TOLD_MAX = 100
-"""So many places of the application are told of, each of them once."""
+"""How many different source lines are reported. Each is reported once."""
 MOVE_IT = "nothing else in this process runs meanwhile: move what takes long into ctx.step(...)"
 LET_IT_RUN = (
     "no run goes on meanwhile: make a step that blocks a plain `def`, which has a thread of its"
@@ -38,7 +36,7 @@ LET_IT_RUN = (
 
 
 class LoopProbe:
-    """Asks a loop, from another thread, whether it still turns."""
+    """Checks from another thread whether an event loop is responding."""
 
     def __init__(self, wake: Wake, clock: Clock) -> None:
         self._wake = wake
@@ -46,7 +44,8 @@ class LoopProbe:
         self._asked_ns: int | None = None
 
     def feel(self) -> float:
-        """Return for how long an answer is owed, in ms; ask again once it has come."""
+        """Return for how many ms the last probe has gone unanswered; if it was answered, probe
+        again."""
         now_ns, asked_ns = self._clock.monotonic_ns(), self._asked_ns
         if asked_ns is not None:
             return (now_ns - asked_ns) / 1e6
@@ -59,7 +58,7 @@ class LoopProbe:
 
 
 class Watchdog:
-    """Looks at the turns of one engine until it is closed. Made on the thread that turns."""
+    """Watches the loop of one engine until it is closed. Create it on that loop's thread."""
 
     def __init__(
         self,
@@ -81,11 +80,11 @@ class Watchdog:
         )
 
     def close(self) -> None:
-        """Look no more."""
+        """Stop the watchdog's thread."""
         self._looking.close()
 
     def look(self) -> None:
-        """Look once; in the watchdog's thread."""
+        """Take one sample. Runs in the watchdog's thread."""
         watch = self._watch
         seen = watch.sample(self._monotonic_ns())
         if seen is None:
@@ -97,17 +96,18 @@ class Watchdog:
         run, took_ns = seen
         frame = sys._current_frames().get(self._owner)
         stack, where = turn_stack(frame), innermost_site(frame)
-        del frame  # It would keep what the code holds alive until the next look.
+        del frame  # The frame would keep the code's objects alive until the next sample.
         if not watch.is_same_turn():
-            return  # It ended while its stack was read: that may be another turn's.
+            return  # The turn has ended meanwhile, so the stack may be another turn's.
         self._warned = watch.number
         watch.blocked.append((run, where))
         LOGGER.warning("%s", _text(run, took_ns / 1e9, where, stack))
 
     def _look_at_loop(self) -> None:
-        """Tell who keeps the loop, as far as it is no workflow's turn."""
+        """Warn if code other than a workflow's turn is blocking the loop."""
         silent_ms = self._pulse.feel()
-        # Looks count as well as time: after a process was stopped its loop has had no chance.
+        # Count samples as well as time: after a process was suspended, its loop had no chance to
+        # answer.
         self._silent_looks = self._silent_looks + 1 if silent_ms else 0
         if self._silent_looks < LOOKS or silent_ms * 1e6 < self._blocked_after_ns:
             return

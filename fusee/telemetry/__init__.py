@@ -1,6 +1,7 @@
 """OpenTelemetry traces and metrics, through the provider that the application has set up.
 
-Nothing but this module is imported unless there is such a provider.
+`calls` traces starts and signals, `runs` reports runs and step attempts, and `export` sets up OTLP
+for `fusee run`. The engine imports only this module unless there is a provider.
 """
 
 from __future__ import annotations

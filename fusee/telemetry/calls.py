@@ -1,4 +1,4 @@
-"""Spans for starts and signals, and the caller's trace context on its way into a run."""
+"""Create spans for starts and signals, and pass the caller's trace context on to the run."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class TracingCaller:
         return self._inner.format_level
 
     def call(self, request: Request[R]) -> Awaitable[R]:
-        """Carry out a request, in a span if it is a start or a signal."""
+        """Execute a request, inside a span if it is a start or a signal."""
         return self._handlers.get(type(request), self._inner.call)(request)
 
     async def _start(self, request: Start) -> StartReply:

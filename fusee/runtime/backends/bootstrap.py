@@ -1,8 +1,8 @@
-"""An engine that is open before its replica belongs to a group: its calls wait until then.
+"""Open a replica whose group may not exist yet, and hold its calls until it does.
 
-    open ──listens, blank──> the application goes on ──fusee cluster init──> Life ──> calls go there
-
-A web server can so be up, and answer its probes, while somebody founds the group.
+On an empty directory, entering the engine returns as soon as the replica listens. Opening finishes
+in the background after `fusee cluster init`. A web server can therefore start and answer its probes
+before an operator has initialized the group.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ LOGGER = logger("fusee")
 
 
 class PendingOpen:
-    """Opens one engine, however long its group takes. Implements `api.requests.Caller`.
+    """Opens one engine in a task, and is its `Caller` until that task has finished.
 
-    A handle that was made meanwhile is good for ever.
+    A run handle that was created in the meantime stays valid afterwards.
     """
 
     def __init__(self, life: Runtime, opening: OpenParameters, *, call_s: float = CALL_S) -> None:
@@ -43,14 +43,14 @@ class PendingOpen:
 
     @property
     def is_over(self) -> bool:
-        """Whether the engine is open."""
+        """Whether the engine has opened."""
         return self._life.was_opened
 
     async def begin(self, *, is_ready: bool = False) -> None:
-        """Return once the engine is open, or its replica listens and waits for a group.
+        """Return once the engine is open, or once its replica listens and waits for a group.
 
-        With `is_ready` return once calls are answered, however long that takes. Raises what
-        opening raises until then.
+        With `is_ready`, wait without limit until the group answers calls. An error that opening
+        raises before this returns is raised here.
         """
         loop = asyncio.get_running_loop()
         blank = loop.create_future()
@@ -71,7 +71,7 @@ class PendingOpen:
             await self._until_answered()
 
     async def _until_answered(self) -> None:
-        """Ask the group something until somebody leads it who answers."""
+        """Repeat a cheap call until a primary answers it."""
         try:
             while True:
                 with suppress(NoQuorum):
@@ -82,15 +82,15 @@ class PendingOpen:
             raise
 
     async def end(self) -> None:
-        """Wait for no group any more, and release the directory. Idempotent."""
+        """Stop waiting for a group, and release the directory. Idempotent."""
         if not self._task.done():
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def opened(self) -> Runtime:
-        """Return the life of the engine, once there is one.
+        """Wait until the engine is open, and return its runtime.
 
-        Raises `NotInitialised` after 30 s, and `EngineStopped` where opening has failed.
+        Raises `NotInitialised` after 30 s, and `EngineStopped` if opening has failed.
         """
         if not self._task.done():  # `wait` sets a timer and yields even for a task that is done.
             await asyncio.wait((self._task,), timeout=self._call_s)
@@ -108,7 +108,7 @@ class PendingOpen:
         return self._life
 
     def _ended(self, task: asyncio.Task[None]) -> None:
-        """The group is founded. What goes wrong now has nobody who awaits it."""
+        """Report an error from opening in the background, where no caller awaits it."""
         error = None if task.cancelled() else task.exception()
         if error is not None:
             self._opening.failure = repr(error)
@@ -122,7 +122,7 @@ class PendingOpen:
         return self._life.client.format_level if self.is_over else INITIAL_LEVEL
 
     async def call(self, request: Request[R]) -> R:
-        """Carry out a request once the engine is open. That wait counts towards its timeout."""
+        """Execute a request once the engine is open. That wait counts towards its timeout."""
         if isinstance(request, Result) and request.timeout_s is not None:
             begun_s = time.monotonic()
             await within(self.opened(), request.timeout_s, request.workflow_id)

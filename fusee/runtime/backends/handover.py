@@ -1,9 +1,9 @@
-"""Giving up the lead on purpose: before a replica is closed, or because an operator asks for it.
+"""Step down as primary on purpose: before the replica closes, or at an operator's request.
 
-    nothing new begins ─> functions end, or are cut off ─> all is committed ─> another one leads
-
-All runs of the group wait meanwhile, hence the grace. Calls wait as well, and go to the next
-primary. Rules HO-1 to HO-5, docs/internals/runtime.md.
+The engine starts no new work, lets running step functions finish or cuts them off, commits their
+results, and then asks the node to hand over. All runs of the group wait meanwhile, so the grace
+period is short. Calls wait too, and then go to the next primary. See HO-1 to HO-5 in
+docs/internals/runtime.md.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ if TYPE_CHECKING:
     from fusee.executor.runner import StepRunner
 
 UNWIND_S = 0.1
-"""So long a function that was cut off may take to end, before it may run elsewhere."""
+"""How long a function that was cut off may take to end, before it may run on the next primary."""
 COMMIT_S = 0.2
-"""So long the last results may take to commit; what is late is brought again by a re-run."""
+"""How long the last results may take to commit. A step whose result is late may run again."""
 BEGIN_S = 1.0
-"""A replica that closes stays so long for the next view to begin: its vote is of use."""
+"""How long a closing replica waits for the next view to begin, so that it can still vote."""
 
 
 class Handover:
-    """How one engine gives up the lead. Lives on the application's loop."""
+    """Carries out the handovers of one engine. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -54,9 +54,9 @@ class Handover:
         self._clock = clock
         self._going: asyncio.Task[tuple[InterruptedStep, ...]] | None = None
         self._until_s = 0.0
-        """Until then functions may end."""
+        """The loop time at which the grace period ends."""
         self._grace: asyncio.Timeout | None = None
-        """While they may."""
+        """The timeout of the grace period, while that lasts."""
         self._begun = loop.create_future()
 
     def asked(
@@ -65,9 +65,9 @@ class Handover:
         grace_s: float,
         answer: Callable[[tuple[InterruptedStep, ...]], object],
     ) -> None:
-        """Let another replica lead, with None whoever is the least behind.
+        """Hand over to the replica in `slot`, or to the most up-to-date one if that is None.
 
-        `answer` is given the functions that were cut off.
+        `answer` is called afterwards with the step functions that were cut off.
         """
         if not self._roles.leads:
             answer(())
@@ -76,10 +76,9 @@ class Handover:
         going.add_done_callback(lambda _: answer(() if going.cancelled() else going.result()))
 
     async def leave(self, grace_s: float) -> None:
-        """Hand over before this replica ends, to whoever is the least behind. Bounded.
+        """Hand over to the most up-to-date replica before this one closes, in a bounded time.
 
-        Without a quorum there is nobody to hand over to, nor in a group of one, and nothing
-        happens.
+        Does nothing without a quorum or in a group of one, where no other replica could take over.
         """
         if not (self._roles.leads and self._has_others()):
             return
@@ -93,18 +92,19 @@ class Handover:
         return self._clock.monotonic_ns() < self._log.may_act_until_ns < FOREVER_NS
 
     def stop(self) -> None:
-        """Give up what is under way."""
+        """Cancel the handover that is in progress."""
         if self._going is not None:
             self._going.cancel()
 
     def _begin(self, slot: int | None, grace_s: float) -> asyncio.Task[tuple[InterruptedStep, ...]]:
-        """Begin to hand over, or join what is under way: a reign ends once.
+        """Begin a handover, or join the one that is in progress in this reign.
 
-        Whoever gives functions the least time is heard: it may be a process that has to end.
+        If several are requested, the shortest grace period applies: it may be that of a process
+        that has to exit.
         """
         until_s = self._loop.time() + grace_s
         if self._going is None or self._going.done() or not self._roles.is_leaving:
-            self.stop()  # That of an earlier reign may still wait for a function (HO-5).
+            self.stop()  # The handover of an earlier reign may still be waiting (HO-5).
             self._begun = self._loop.create_future()
             self._until_s, self._grace = until_s, None
             self._roles.leave()
@@ -126,12 +126,12 @@ class Handover:
             with suppress(NotPrimary, EngineStopped, TimeoutError):
                 async with asyncio.timeout(COMMIT_S):
                     await self._here.committed(log.appended)
-        if roles.is_leaving:  # Else the reign has ended by itself meanwhile.
+        if roles.is_leaving:  # Otherwise this replica was deposed in the meantime.
             log.hand_over(slot, self._next_has_begun)
         return cut_off
 
     async def _cut_off(self) -> tuple[InterruptedStep, ...]:
-        """Ask what still runs to stop, and tell of it: it runs again on the next primary."""
+        """Ask the running functions to stop, and log them: they run again on the next primary."""
         how = "handing over the lead; it runs again on the next primary"
         running = tell_cut_off(self._runner.running, how)
         if running:

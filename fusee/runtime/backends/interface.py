@@ -116,21 +116,21 @@ class Controller(Protocol):
 
 
 class EngineNode(CommitLog, Protocol):
-    """A commit log with its owner's duties. Lives on the application's loop."""
+    """A commit log, plus the methods that the runtime needs to drive it from the event loop."""
 
     @property
     def stopped(self) -> Stopped | None:
-        """Why nothing will ever commit here again; None while it may."""
+        """Why the log has stopped for good; None while it runs."""
         ...
 
     @property
     def batches_written(self) -> int:
-        """Grows with each flush."""
+        """A counter that grows with each flush."""
         ...
 
     @property
     def bytes_flushed(self) -> int:
-        """How many bytes all flushes have carried."""
+        """The total size of all flushes."""
         ...
 
     @property
@@ -140,7 +140,7 @@ class EngineNode(CommitLog, Protocol):
 
     @property
     def busy(self) -> bool:
-        """Whether something is on its way that wants the GIL."""
+        """Whether another thread is working on a flush, and may need the GIL."""
         ...
 
     @property
@@ -155,7 +155,7 @@ class EngineNode(CommitLog, Protocol):
 
     @property
     def needs_seal(self) -> bool:
-        """Whether the last batch, written or in flight, has no witness yet (S-7)."""
+        """Whether no later frame yet proves that the last batch was written (S-7)."""
         ...
 
     def listen(
@@ -164,32 +164,32 @@ class EngineNode(CommitLog, Protocol):
         on_room: Callable[[], None],
         on_stop: Callable[[Stopped], None],
     ) -> None:
-        """Say who hears of commits, of room for more, and of the end."""
+        """Set the callbacks for a commit, for the end of backpressure, and for a stop."""
         ...
 
     def read(self, from_op: OpNumber, bytes_max: int) -> Sequence[Batch]:
-        """Return committed batches from an op on, at least one if there is one in memory."""
+        """Return committed batches from `from_op` on; at least one, if that one is in memory."""
         ...
 
     def slow(self, is_slowed: bool) -> None:
-        """Let new work wait, or no more."""
+        """Turn backpressure on new work on or off."""
         ...
 
     def flush(self) -> bool:
-        """Send on what was appended; return whether there was anything to send and room for it."""
+        """Write or propose what was appended; return whether anything was sent."""
         ...
 
     def mark(self) -> bool:
-        """Have the log marked, by which the run store deletes old runs (RS-9).
+        """Append a mark, at which every run store deletes its expired runs (RS-9).
 
-        False where that cannot be now: a write is in flight, or another replica leads.
+        Returns False if that is not possible now: a write is in flight, or this is a backup.
         """
         ...
 
     def seal_if_idle(self) -> bool:
-        """Write a seal when the last batch has no witness yet; return whether it did."""
+        """Write a seal if the log is idle and `needs_seal`; return whether one was written."""
         ...
 
     def stop(self, reason: BaseException | None) -> None:
-        """Nothing will ever commit here again."""
+        """Stop the log for good: nothing more will commit."""
         ...

@@ -1,7 +1,8 @@
-"""The run store of a replica in a group: opened beside its log, and exchanged for another one.
+"""Open the run store of a replica, and replace it with one that another replica has sent.
 
-A replica that comes back behind all logs takes the store of another one (C-1 to C-13 in
-docs/internals/replication.md). Its node decides that, and its engine goes on with what is there.
+A replica that is too far behind to catch up from any log fetches another replica's store (C-1 to
+C-13 in docs/internals/replication.md). The node decides that and installs the store; the engine
+then switches to it.
 """
 
 from __future__ import annotations
@@ -32,32 +33,33 @@ LOGGER = logger("fusee")
 
 
 class ReplicaStore:
-    """Belongs to the engine's thread but for what says "any thread"."""
+    """Tracks which run store a replica uses. Use it on the engine's thread, except where noted."""
 
     def __init__(self, stores: Stores, superblock: Superblock, wake: Wake) -> None:
-        """Made before the node begins, which may exchange the store at once."""
+        """Create this before the node starts, because the node may replace the store at once."""
         self.shelf = CheckpointTransfer(stores)
         self.shelf.on_installed = self._installed
         self.shelf.on_distrusted = self._distrusted
         self.shelf.on_damaged = self._damaged
         self.shelf.want_mark = lambda: wake(self._tell)
         self.on_new: Callable[[], object] = _nobody
-        """Is told that there is another store, or that a mark is wanted."""
+        """Called when a new store is installed, or when another replica wants a checkpoint."""
         self._stores = stores
         self._wake = wake
         self._group_id = superblock.group_id
-        # What a store that was taken made up for is in no log of this replica.
+        # This replica's log lacks the batches that a fetched store covers.
         self._base_op = max(superblock.base.op, superblock.store_op)
         self._began_alone = len(superblock.members) <= 1
         self.has_others: Callable[[], bool] = lambda: False
-        """Asked, on any thread, by a replica that began alone: its group may have grown."""
+        """Whether a group that began with one replica has grown. Called on any thread."""
         self.on_ruined: Callable[[int], None] = _nobody_lacks
-        """Is told, once, that a store has to be another one (C-17). Set before the node begins."""
+        """Called once for each store that must be replaced (C-17). Set it before the node starts.
+        """
         self._ruined_op: int | None = None
         self._checkpoint = superblock.checkpoint
         self._op = superblock.store_op
         self._replaced = 0
-        """How often this engine has gone on with another one."""
+        """How many of the installed stores the engine has switched to or skipped."""
         self._installed_ops: list[int] = []
         stores.keep(self._op)
 
@@ -66,9 +68,10 @@ class ReplicaStore:
         return self._began_alone and not self.has_others()
 
     def open(self) -> OpenedStore:
-        """Open the store in force. What follows it is read from the group's log.
+        """Open the current store. The batches after it are read later from the group's log.
 
-        Raises `DirectoryRefused` where it is needed, cannot be used, and nobody else has one.
+        Raises `DirectoryRefused` if the store is needed and unusable, and no other replica can
+        supply one.
         """
         place: DatabaseLocation = self._stores.place(self._op)
         is_whole = not place.is_condemned or self._base_op == 0 or self._is_alone
@@ -76,25 +79,25 @@ class ReplicaStore:
             database = open_database(place, self._group_id, base_op=self._base_op)
         except DirectoryRefused as refused:
             if self._is_alone or refused.__cause__ is not None:
-                raise  # It may be a good one, which cannot be opened now.
+                raise  # The store may be intact, and only fail to open at the moment.
             LOGGER.warning("%s. So it is taken from another replica", refused)
-            place, is_whole = MemoryLocation(), False  # Nothing is written before that is here.
+            place, is_whole = MemoryLocation(), False  # A placeholder until that store arrives.
             database = create_database(place.connect(), StoreState(self._group_id))
-        # One that is built anew needs the log before the checkpoint, which nobody mends (H-5).
+        # Rebuilding needs the log before the checkpoint, which is never repaired (H-5).
         is_anew = not self._replaced and database.state.applied_op < self._checkpoint.op
         if not is_whole or (is_anew and not self._is_alone):
             self._ruin(self._op)
         if checkpoint_at(database.state) == self._checkpoint:
-            # A group that is founded on a log without its beginning needs this one to begin.
+            # A group that is initialized on a trimmed log starts from this checkpoint.
             self.shelf.stand_at(self._checkpoint, self._op)
         return OpenedStore(
             database, place, TimerIndex(), partial(self._damaged, self._op), self._op
         )
 
     def _damaged(self, store_op: int) -> None:
-        """Any thread: damage was met in a store. Others have it whole, and now.
+        """Condemn a corrupt store, and ask for another replica's. Called on any thread.
 
-        A snapshot that was to be given to them, or a transaction, may outlive its store.
+        A snapshot or a transaction may outlive its store, so reports about older ones are ignored.
         """
         if store_op == self._op:
             self._stores.place(store_op).condemn()
@@ -102,7 +105,7 @@ class ReplicaStore:
                 self._ruin(store_op)
 
     def _distrusted(self) -> None:
-        """Any thread: the store that the node has is wrong; the engine may not have it yet."""
+        """Condemn the node's newest store, which the engine may not have opened yet. Any thread."""
         store_op = self._installed_ops[-1] if self._installed_ops else self._op
         self._stores.place(store_op).condemn()
         self._ruin(store_op)
@@ -113,15 +116,15 @@ class ReplicaStore:
             self.on_ruined(store_op)
 
     def is_going(self) -> bool:
-        """Return whether another replica's store is to take the place of the engine's, or has."""
+        """Return whether the engine's store is being replaced by another replica's."""
         return self._ruined_op == self._op or self.has_new
 
     def condemn(self) -> None:
-        """Have the next process make up for the store in force."""
+        """Mark the current store as unusable, so that the next process replaces it."""
         self._stores.place(self._op).condemn()
 
     def come_to_mark(self, store_op: int, state: StoreState) -> Checkpoint:
-        """Any thread: a store stands at a mark. Return what the node is to be told."""
+        """Return the checkpoint of a store that has reached a mark. Called on any thread."""
         checkpoint = checkpoint_at(state)
         if store_op == self._op:
             self.shelf.come_to_mark(checkpoint, store_op)
@@ -130,7 +133,7 @@ class ReplicaStore:
     # ------------------------------------------------------------ another one
 
     def _installed(self, store_op: int) -> None:
-        """Any thread: the superblock names another store."""
+        """Note that the superblock now names another store. Called on any thread."""
         self._installed_ops.append(store_op)
         self._wake(self._tell)
 
@@ -139,24 +142,24 @@ class ReplicaStore:
 
     @property
     def has_new(self) -> bool:
-        """Whether another store is in force than the one that the engine has."""
+        """Whether the node has installed a newer store than the one that the engine has open."""
         return len(self._installed_ops) > self._replaced
 
     def exchange(self) -> OpenedStore:
-        """Open the new store. Nobody has the old one open any more."""
+        """Open the newest store, and remove the older ones. Close the old store first."""
         installed_ops = self._installed_ops[self._replaced :]
         *replaced_ops, self._op = self._op, *installed_ops
         self._base_op = self._op
         self._replaced += len(installed_ops)
         stored = self.open()
-        for store_op in replaced_ops:  # And no other: the next one may be on its way already.
+        for store_op in replaced_ops:  # Only these: a newer one may already be arriving.
             self._stores.remove(store_op)
         return stored
 
 
 def _nobody() -> None:
-    """No engine has taken its seat yet; it will look."""
+    """The engine has not started yet; it checks for a new store at its first tick."""
 
 
 def _nobody_lacks(store_op: int) -> None:
-    """No node is there to take another one."""
+    """No node is running yet that could fetch a store."""

@@ -1,13 +1,12 @@
-"""Putting an engine together whose replica is one of a group: directory, node, seat.
+"""The backend of an engine that is one replica of a group.
 
-    application's loop                      the node's thread
-    Core ── Roles ── Seat ═══ units, news ═══ GroupNode ── MemberLog
-                                                 └── Peers ── the other replicas
+    application's loop                             the node's thread
+    Core ── Roles ── ReplicatedCommitLog ═══════ GroupNode ── ReplicaLog
+                                                     └── Peers ── the other replicas
 
-A replica on an empty directory, or on that of an engine that ran alone, first waits until its
-group is founded (`fusee.runtime.backends.bootstrap` lets the application go on meanwhile). Then the
-log is read and the node listens. Whether there is a quorum is the business of the calls that
-follow.
+A replica whose directory is empty, or was a standalone engine's, first waits until its group is
+initialized; `fusee.runtime.backends.bootstrap` lets the application run meanwhile. Then the node
+reads its log and listens. Opening does not wait for a quorum: calls do.
 """
 
 from __future__ import annotations
@@ -85,16 +84,16 @@ async def assemble_member(
     clock: Clock,
     wake: Wake,
 ) -> ReplicatedBackend:
-    """Open the directory of a replica, join its group and take the engine's seat in it.
+    """Open the directory of a replica, start its node, and return its backend.
 
-    Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, and
-    OSError where the address cannot be had; nothing is held then.
+    Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, or OSError
+    if the address cannot be bound. Everything is released in those cases.
     """
     opening.cluster = cluster
     surroundings = replace(surroundings, timing=surroundings.timing or cluster.timing)
     tls = opening.tls = cluster.tls()
     directory = Directory.acquire(path)
-    path = directory.path  # The application may go to another working directory.
+    path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
     thread: NodeThread | None = None
     space = DiskSpace(wake)
@@ -132,9 +131,9 @@ async def assemble_member(
 async def open_node(
     thread: NodeThread, store: ReplicaStore, me: LocalIdentity, cluster: Cluster
 ) -> None:
-    """Let the node read its log, listen, and call the other members."""
+    """Let the node read its log, listen, and connect to the other members."""
     assert me.own is not None, "who is to have no slot is refused before"
-    own = split_address(me.own.address)  # Where the others look for it, whatever the code says.
+    own = split_address(me.own.address)  # The member table wins over the configuration.
     others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
     addresses = {one.slot: split_address(one.address) for one in others}
     store.on_ruined = thread.lack_store
@@ -150,7 +149,7 @@ def take_seat(
     name: str,
     mark_bytes: int = LOG_KEPT_BYTES // 2,
 ) -> ReplicatedBackend:
-    """Return the parts below an engine whose node is open. `name` is the replica's.
+    """Open the run store, and return the backend of the replica `name`, whose node is open.
 
     Raises `DirectoryRefused`.
     """
@@ -295,13 +294,13 @@ class RemoteRequestService(Service):
 
 
 def _end(thread: NodeThread | None, directory: Directory | None) -> None:
-    """End the node's thread; a directory with a write that hangs stays locked."""
+    """Stop the node's thread. If a write hangs, the directory stays locked."""
     if thread is not None and not thread.close() and directory is not None:
         directory.withhold_release("a write has not returned")
 
 
 class DiskSpace:
-    """Whether the disk of the node runs full, told on the engine's loop."""
+    """Passes the node's reports of low disk space to the engine's loop."""
 
     def __init__(self, wake: Wake) -> None:
         self._wake = wake
@@ -309,12 +308,12 @@ class DiskSpace:
         self._is_low = False
 
     def listen(self, on_space: Callable[[bool], None]) -> None:
-        """Say who hears of it."""
+        """Set the callback, and call it with the current state."""
         self._on_space = on_space
         on_space(self._is_low)
 
     def tell(self, is_low: bool) -> None:
-        """Any thread: space is low, or no more."""
+        """Report whether space is low. Called on any thread."""
         if is_low != self._is_low:
             self._is_low = is_low
             self._wake(self._tell)
@@ -332,7 +331,7 @@ async def await_group(
     tls: Tls | None,
     opening: OpenParameters,
 ) -> Superblock:
-    """Return what the directory says of its group; while it is of none, wait to be founded."""
+    """Return the directory's superblock, first waiting for `cluster init` if it has no group."""
     superblock = read_superblock(device)
     if superblock is not None and superblock.is_of_group:
         return superblock
@@ -383,7 +382,10 @@ def _tell_blank(cluster: Cluster, opening: OpenParameters) -> None:
 
 
 def checked_self(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
-    """Return what this replica says of itself. The committed table wins over the code."""
+    """Check the directory against `cluster`, and return the identity of this replica.
+
+    Where the addresses differ, the group's committed member table wins.
+    """
     own = superblock.own
     if own is None:
         raise DirectoryRefused(

@@ -1,4 +1,4 @@
-"""What an open engine has besides when others may lead: its roles, and calls that travel."""
+"""React when a replica becomes the primary or a backup, and connect it to the group's calls."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ LOGGER = logger("fusee")
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """What an engine has that others may lead."""
+    """What a `RoleController` needs from the node of its replica."""
 
     log: GroupCommitLog
     fold: Recovery
-    """How it follows that log."""
+    """Applies the log's committed batches to the run table while this replica is a backup."""
     calls: CallTransport
     name: str
-    """What people call this replica."""
+    """The name of this replica, for messages."""
     on_handover: Callable[[OnAsked], None]
-    """Says whom operators ask to hand over the lead."""
+    """Sets the function that takes an operator's request for a handover."""
     is_store_going: Callable[[], bool] = lambda: False
     """Whether the run store is being replaced by another replica's (C-17)."""
     measure_lag: MeasureLag | None = None
@@ -106,7 +106,7 @@ class RoleController:
         await self._runner.idle(deadline - self._loop.time())
 
     def change_role(self, role: Leading | Following) -> None:
-        """The replica follows or leads. Called in order with the commits."""
+        """Become the primary or a backup. Called in order with the commits."""
         has_led, was_replaced = self.roles.leads, self.roles.is_replaced
         running = [attempt for attempt in self._runner.running if not attempt.is_lost]
         ended = self.roles.change(role)
@@ -122,7 +122,7 @@ class RoleController:
         self._wake()
 
     def follow(self, *, is_slowed: bool) -> None:
-        """After each iteration: read what the group has decided, and lead when it is time."""
+        """On a backup, fold the committed batches. After an election, lead once they are folded."""
         index = self._core.table.index
         if self.roles.leads or index is self._damaged:
             return
@@ -132,7 +132,7 @@ class RoleController:
         except RunStoreDamaged as error:
             if not self._is_store_going():
                 raise
-            # Were it to stop, its node would too, before that store is here: in each life.
+            # Stopping would also stop the node before that store arrives, on every restart.
             self._damaged = index
             LOGGER.error("this replica waits for the run store of another one: %s", error)
         if self.roles.leads:
@@ -140,7 +140,7 @@ class RoleController:
             self.router.role_changed()
 
     def steps_back(self) -> bool:
-        """Whether this engine follows; one that leads hands over first (RS-20)."""
+        """Begin a handover if this is the primary; return whether it is a backup now (RS-20)."""
         if self.roles.takes_calls:
             self.handover.asked(None, HANDOVER_GRACE_S, _nobody_asked)
         return not self.roles.leads
@@ -152,7 +152,7 @@ class RoleController:
             raise self._not_primary()
 
     def stop(self, error: EngineStopped) -> None:
-        """The engine has stopped: every waiter hears it."""
+        """See `Controller.stop`."""
         self.local.stop(error)
         self.handover.stop()
         self.forwarder.stop()
@@ -167,4 +167,4 @@ class RoleController:
 
 
 def _nobody_asked(cut_off: object) -> None:
-    """No operator waits to hear which functions were cut off; the log has them."""
+    """No operator waits for the list of functions that were cut off; they are in the log."""

@@ -1,7 +1,7 @@
-"""Putting an engine together: a directory (or memory), its log, its replica, its core.
+"""The backend of an engine without a cluster, on a directory or in memory.
 
-This is the only place that knows which of the modes it is; everything else sees one replica
-on some storage.
+Such an engine is the primary of a group of one. Each time it opens, it recovers its log and its run
+store, and begins a new view.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from fusee.store.location import DatabaseLocation
 
 RunAside = Callable[[Callable[[], None], str], "BackgroundJob"]
-"""Does work beside the loop."""
+"""Runs a function in a background thread with the given name."""
 
 LOGGER = logger("fusee")
 SEAL_FAST_S = 0.002
@@ -69,24 +69,24 @@ FAST_FLUSH_NS = 300_000
 RUNS_LOADED_MAX = 50
 """How many runs one iteration loads from the run store after the engine has opened."""
 CLOCK_BEHIND_S = 5.0
-"""How far a clock may be set back without a word."""
+"""How far the wall clock may be behind the log before opening logs a warning."""
 
 
 @dataclass(slots=True)
 class OpenParameters:
-    """How far the opening of an engine has come, for who asks meanwhile, from any thread."""
+    """The progress of opening an engine. Health probes read it from other threads."""
 
     is_blank: bool = False
-    """The directory is of no group yet and waits for one."""
+    """Whether the directory belongs to no group yet, and the replica is waiting for one."""
     on_blank: Callable[[], None] | None = None
-    """Called once that is so and operators can reach the replica, on the engine's loop."""
+    """Called on the engine's loop when that wait begins and operators can reach the replica."""
     failure: str = ""
-    """Why it could not be opened when its group was founded at last."""
+    """The error, if opening failed after that wait."""
     cluster: Cluster | None = None
-    """Which replica of which group it is to be."""
+    """The configured group, if the engine is a replica."""
     tls: Tls | None = None
     group_id: bytes = b""
-    """Once its directory belongs to a group."""
+    """Set once the directory belongs to a group."""
 
 
 @dataclass(slots=True)
@@ -209,7 +209,7 @@ class LogMaintenanceService(Service):
 
 
 def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
-    """A replica whose writes complete at once; nothing of it survives."""
+    """Return a backend that keeps everything in memory, and whose writes complete at once."""
     group_id = os.urandom(16)
     state = _state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
     ready = Ready()
@@ -224,15 +224,14 @@ def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
 async def assemble_directory(
     path: Path, clock: Clock, wake: Wake, *, run_aside: RunAside = thread_aside
 ) -> Assembly:
-    """Open a directory: lock, device, log, recovered runs, and the view this process leads.
+    """Lock a directory, recover its log and its runs, and return its backend.
 
-    Measuring a disk takes half a second the first time, which the application need not wait for.
-
-    Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`; nothing is held then,
-    nor after a cancellation.
+    Calibrating a disk takes half a second the first time, so it runs in a thread. Raises
+    `DirectoryLocked`, `DirectoryRefused` or `AcknowledgedDataLost`. Everything is released after an
+    error or a cancellation.
     """
     directory = Directory.acquire(path)
-    path = directory.path  # The application may go to another working directory.
+    path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
     assembly: Assembly | None = None
     try:
@@ -245,7 +244,7 @@ async def assemble_directory(
         place = FileLocation(path)
         assembly = assemble_on(device, directory, clock, wake, place=place, reads_ahead=True)
         assert assembly.log is not None
-        # Now, while it may fail without harm: later it would be the first write that fails.
+        # Open the file now, when a failure is harmless. Later it would fail the first write.
         device.open_to_write(assembly.log.file)
         return assembly
     except BaseException as error:
@@ -262,7 +261,7 @@ async def assemble_directory(
 
 
 def abandon(directory: Directory, device: FileDevice | None) -> None:
-    """Let go of a directory that could not be opened, unless this process must not try again."""
+    """Release a directory that could not be opened, unless this process must not try again."""
     if device is not None:
         if device.failure is not None:
             keep_locked_if_buffered(directory, device)
@@ -271,13 +270,13 @@ def abandon(directory: Directory, device: FileDevice | None) -> None:
 
 
 def keep_locked_if_buffered(directory: Directory | None, device: Device | None) -> None:
-    """Keep the lock until this process ends where the page cache may show what is not on disk."""
+    """Keep the lock until this process exits, because the page cache may differ from the disk."""
     if directory is not None and getattr(device, "is_buffered", False):
         directory.withhold_release("its engine has stopped on a buffered device")
 
 
 def _refusal(path: Path, error: OSError | sqlite3.OperationalError) -> DirectoryRefused:
-    """A disk that is full or fails while a directory is opened; opening again repeats it all."""
+    """Return the error for a disk that is full or failing while a directory is opened."""
     if not isinstance(error, OSError):
         return DirectoryRefused(
             f"{path} cannot be opened: {error}; see to the disk, its free space and the limit on"
@@ -307,9 +306,9 @@ def assemble_on(
     reads_ahead: bool = False,
     entropy: Callable[[int], bytes] = os.urandom,
 ) -> Assembly:
-    """Recover the log on a device and lead a new view of its group of one.
+    """Recover the log on a device, begin a new view, and return the backend.
 
-    `place` is where its run store lies; in memory, where it is built anew each time, without one.
+    `place` is the location of the run store. Without it, the store is rebuilt in memory.
     """
     submitter = make_submitter(device, wake, clock)
     open_log = functools.partial(
@@ -329,7 +328,7 @@ def assemble_on(
     try:
         state = _lead_new_view(log, ts_us)
     except BaseException:
-        stored.close()  # The error would keep it open, while the next opening needs it alone.
+        stored.close()  # The traceback would keep it open, and block the next attempt.
         raise
     return Assembly(
         LocalNode(state, log, clock),
@@ -346,7 +345,7 @@ def assemble_on(
 
 
 def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
-    """Say that the time of runs is ahead of the clock: dates come early and waits last longer."""
+    """Return a warning if the wall clock is behind the newest record of the log."""
     behind_s = (ts_us - clock.wall_us()) / 1e6
     if behind_s < CLOCK_BEHIND_S:
         return ()
@@ -358,7 +357,7 @@ def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
 
 
 def _lead_new_view(log: StandaloneLog, ts_us: int) -> ReplicaState:
-    """Return a state that leads the view after the stored one, once that view is on disk.
+    """Persist the view after the stored one, and return the state of its primary.
 
     The same write raises the format level: a standalone engine is the only reader of its log (K-4).
     """

@@ -1,6 +1,8 @@
-"""What follows when a run store is behind: new work waits, and if in vain, another replica leads.
+"""Apply backpressure when the run store lags behind the log.
 
-A transaction that hangs says nothing, and calls that wait turn no loop: so a timer tells (RS-24).
+New work waits until the store catches up. If no transaction succeeds for 5 s meanwhile, the store
+is reported as stuck, so that a primary can hand over (RS-24). A timer detects this, because a
+hanging transaction reports nothing and an engine whose calls all wait does not iterate.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ LOGGER = logger("fusee")
 
 
 class StoreBackpressure:
-    """Watches one store, on the engine's loop."""
+    """Tracks whether one store is behind or stuck. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -26,14 +28,14 @@ class StoreBackpressure:
         slow: Callable[[bool], None],
         on_stuck: Callable[[bool], None],
     ) -> None:
-        """`slow` is told whether new work has to wait (RS-10), `on_stuck` whether in vain."""
+        """`slow` turns backpressure on and off (RS-10); `on_stuck` reports a stuck store."""
         self.is_slowed = self._is_stuck = False
         self._loop = loop
         self._slow, self._on_stuck = slow, on_stuck
         self._timer: asyncio.TimerHandle | None = None
 
     def judge(self, is_behind: bool) -> None:
-        """Take note of how the store stands."""
+        """Turn backpressure on or off, and start the timer if the store is behind."""
         if is_behind is not self.is_slowed:
             self.is_slowed = is_behind
             self._slow(is_behind)
@@ -41,7 +43,7 @@ class StoreBackpressure:
             self._timer = self._loop.call_later(STORE_STUCK_S, self._stuck)
 
     def acquit(self) -> None:
-        """The store is not stuck: a transaction has succeeded, or none is waited for any more."""
+        """Reset the timer, because a transaction has succeeded or the store is being closed."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

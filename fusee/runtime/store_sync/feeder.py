@@ -1,8 +1,7 @@
-"""The run store beside an open engine: it gets what is committed, and memory lets go of that.
+"""Pass committed batches to the run store, and release from memory what the store then has.
 
-Everything here is late by design. After an iteration the store is handed batches that are
-written; runs that only wait are looked for in passes, some seconds apart, a few
-runs at a time.
+The store lags behind the log on purpose: it is fed at each tick of the services, not after each
+commit, so it never delays a step.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.runtime.store_sync.startup import OpenedStore
 
 FED_BYTES_MAX = 4 * BATCH_CLOSE_BYTES
-"""How much one iteration hands to the store."""
+"""How many bytes one tick passes to the store."""
 
 
 def _ignore(*_: object) -> None:
@@ -133,14 +132,14 @@ class StoreFeeder:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()
 
     def look(self) -> None:
-        """After each iteration: hand on what is committed. Cheap where nothing is."""
+        """Feed newly committed batches to the store. This is cheap if there are none."""
         if self._feed_some():
             self.eviction.schedule()
         self.eviction.check_budget(self.store.fed_bytes)
         self._judge()
 
     def _applied(self) -> None:
-        """The store has more than before."""
+        """The store has committed a transaction."""
         if self._is_closed:
             return
         self._core.table.release_finished()
@@ -174,12 +173,12 @@ class StoreFeeder:
         while (before := self._fed_op) < known_op:
             self._feed(known_op)
             if self._fed_op == before:
-                break  # It comes from the disk, and later; or the next engine reads it.
+                break  # The rest must be read from disk: later, or by the next engine.
 
     def close(self, *, is_replaced: bool = False) -> None:
-        """Hand on the rest, and make the store durable; not where another has taken its place.
+        """Feed the remaining batches and make the store durable, in a bounded time.
 
-        Bounded.
+        With `is_replaced`, another replica's store takes its place, so it is only closed.
         """
         self._is_closed = True
         self.eviction.close()
@@ -188,7 +187,7 @@ class StoreFeeder:
         if not is_replaced:
             self._feed_all()
         else:
-            self.slowing.judge(False)  # Nobody is behind with this store any more.
+            self.slowing.judge(False)  # This store's lag no longer matters.
         self.finding.break_off()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():
@@ -196,7 +195,7 @@ class StoreFeeder:
 
 
 def _scrubbing(stored: OpenedStore, surroundings: Environment, wake: Wake) -> StoreScrubber:
-    """Return who looks for damage, which the reader makes known as if it had met it (RS-13)."""
+    """Return a scrubber that reports corruption as if the store's reader had found it (RS-13)."""
 
     def tell(error: Exception) -> None:
         wake(lambda: stored.index.note(error))

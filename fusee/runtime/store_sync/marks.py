@@ -1,4 +1,4 @@
-"""Marks in the log: there each run store deletes what is over, and replicas make checkpoints."""
+"""Schedule marks in the log. At a mark, run stores delete expired runs and make checkpoints."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 DELAY_S_MAX = 3600.0
-"""The wall clock may be set meanwhile."""
+"""The longest timer, in case the wall clock is set meanwhile."""
 LOOK_S = 10.0
-"""So soon after others have ended it is seen whether they are kept for less time."""
+"""How soon the next expiry is read again after a change: a new run may expire earlier."""
 RETRY_S = 1.0
-"""A write is in flight, or another replica leads, and marks for all."""
+"""The pause after a mark was refused because a write is in flight or this replica is a backup."""
 
 
 class MarkScheduler:
-    """Has the log marked when the time of a closed run is over, or it has grown by so much."""
+    """Asks for a mark when a closed run's retention has expired, or the log has grown enough."""
 
     def __init__(
         self,
@@ -35,29 +35,26 @@ class MarkScheduler:
         mark_bytes: int | None,
         is_wanted: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`mark_bytes` is None where no checkpoints are made: an engine that is alone.
-
-        `is_wanted` is whether another replica waits for one.
-        """
+        """`StoreLink` explains `mark_bytes`, and `is_wanted` as `is_mark_wanted`."""
         self.is_wanted = is_wanted
         self._node = node
         self._index = index
         self._loop = loop
         self._mark_bytes = mark_bytes
         self._marked_bytes = -1
-        """Behind the mark that lies there the next one is on its way."""
+        """The position of the mark after which the next one has already been requested."""
         self._marked_us = 0
         self._has_failed = False
         self._timer: asyncio.Handle | None = None
         self._timer_due_s = 0.0
         """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
-        # Nothing may be written for days. Not at once: damage in the store must not end an opening.
+        # Check even if nothing is written, but from a timer: a corrupt store must not fail opening.
         self._look_in(0)
 
     def look(self, fed_bytes: int, marked_bytes: int) -> None:
-        """The store has changed: so much was written, and so much of it before the last mark."""
+        """Request a mark if one is due. `marked_bytes` of the `fed_bytes` precede the last mark."""
         is_due = self._mark_bytes is not None and fed_bytes - marked_bytes >= self._mark_bytes
-        # The next one may be due before the store has said that it came to this one.
+        # The next mark may be due before the store has reported reaching this one.
         if is_due and marked_bytes != self._marked_bytes and self._node.mark():
             self._marked_bytes = marked_bytes
         if self._timer is None:
@@ -66,7 +63,7 @@ class MarkScheduler:
             self._look_in(LOOK_S)
 
     def mark_now(self) -> None:
-        """Have the log marked at once, where this replica leads."""
+        """Request a mark now. This has no effect on a backup."""
         self._node.mark()
 
     def _look_in(self, delay_s: float) -> None:
@@ -75,7 +72,7 @@ class MarkScheduler:
         self._timer = self._loop.call_at(self._timer_due_s, self._plan)
 
     def _plan(self) -> None:
-        """Have the log marked if a run is over, or see when the first one will be."""
+        """Request a mark if a run has expired, or set a timer for the first expiry."""
         self._timer = None
         node = self._node
         if node.stopped is not None:
@@ -100,6 +97,6 @@ class MarkScheduler:
             self._look_in(RETRY_S)
 
     def close(self) -> None:
-        """Mark nothing any more."""
+        """Cancel the timer."""
         if self._timer is not None:
             self._timer.cancel()

@@ -1,9 +1,7 @@
-"""The run table of an engine that opens: what its store holds, and the log's batches behind that.
+"""Recover the run table at opening, from the run store and the batches that it has not applied.
 
-    store, up to its last transaction ──> table <── batches that it has not applied yet, the *tail*
-
-The log is read first. Only when it is in order is the store opened, so a directory that is refused
-is left as it was.
+Those batches are the log's *tail*. The log is read first, and the store is opened only if the log
+is intact, so a directory that is refused stays unchanged.
 """
 
 from __future__ import annotations
@@ -32,14 +30,14 @@ if TYPE_CHECKING:
 
 READ_BYTES = 4 * BATCH_CLOSE_BYTES
 KEPT_BYTES_MAX = 128 * MIB
-"""So much of the end of a log is not read twice."""
+"""How much of the log's end is kept in memory during recovery, so that it is not read twice."""
 
 
 class BatchSource(Protocol):
     """`StandaloneLog.open` of one directory."""
 
     def __call__(self, *, on_batch: Callable[[Batch], None], resumes: bool) -> RecoveryReport:
-        """Hand over every batch, or those from where the store was last known to have the rest."""
+        """Pass each batch to `on_batch`; with `resumes`, only from the store's last savepoint."""
         ...
 
 
@@ -51,13 +49,13 @@ class LogTail:
     """The newest batches of a log that is being opened."""
 
     def __init__(self, *, keeps_all: bool) -> None:
-        """`keeps_all` where the store is to get all of them: then they stay in memory anyway."""
+        """Use `keeps_all` if the store needs every batch, which then stay in memory anyway."""
         self._keeps_all = keeps_all
         self._batches: deque[Batch] = deque()
         self._bytes = 0
 
     def keep(self, batch: Batch) -> None:
-        """Take the next batch."""
+        """Add the next batch, and drop the oldest ones beyond the limit."""
         self._batches.append(batch)
         self._bytes += len(batch.data)
         while self._bytes > KEPT_BYTES_MAX and not self._keeps_all:
@@ -78,7 +76,7 @@ class LogTail:
 
 
 class OpenedStore:
-    """A store that is open, and the runs that its engine begins with."""
+    """An open run store, and the run table that is recovered from it."""
 
     def __init__(
         self,
@@ -88,9 +86,9 @@ class OpenedStore:
         on_damage: Callable[[], object] | None = None,
         store_op: int = 0,
     ) -> None:
-        """`on_damage` is called where damage is met, on any thread, instead of `place.condemn`.
+        """`on_damage` replaces `place.condemn`; it is called on any thread that finds corruption.
 
-        Raises `DirectoryRefused`, and has closed the database then.
+        Raises `DirectoryRefused`, after closing the database.
         """
         try:
             connection = place.connect()
@@ -99,28 +97,28 @@ class OpenedStore:
             raise not_now(place, error) from error
         self.database = database
         self.store_op = store_op
-        """Which of a replica's stores this is: its last transaction may outlast an exchange."""
+        """Identifies the store on a replica, where a transaction may outlast its replacement."""
         self.on_damage = on_damage or place.condemn
         self.index = Reader(connection, database.state, self.on_damage)
         self.recovery = Recovery(SHARD_COUNT, dues, self.index)
         self._tail: list[Batch] = []
         self.place = place
         self.is_in_memory = isinstance(place, MemoryLocation)
-        """Then reader and writer are one connection, and share a thread."""
+        """In memory, the reader and the writer share one connection and one thread."""
 
     def take(self, batches: Sequence[Batch]) -> None:
-        """Take the next committed batches."""
+        """Apply the next committed batches to the run table, and keep them for the store."""
         for batch in batches:
             self.recovery.apply(batch)
         self._tail.extend(batches)
 
     def hand_on(self) -> list[Batch]:
-        """Return, once, what was taken: the store is still to be fed with it."""
+        """Return and forget the batches that the store still has to apply."""
         tail, self._tail = self._tail, []
         return tail
 
     def close(self) -> None:
-        """Let go of a store that nobody feeds."""
+        """Close a store that was never given to a feeder."""
         self.index.close()
         self.database.close()
 
@@ -128,7 +126,7 @@ class OpenedStore:
 def open_with_store(
     place: DatabaseLocation, open_log: BatchSource
 ) -> tuple[RecoveryReport, OpenedStore]:
-    """Open a log, as much of it as its store lacks, and the store; see `open_stored`."""
+    """Open a log and its run store, reading only as much of the log as the store lacks."""
 
     def attempt(*, resumes: bool) -> tuple[RecoveryReport, OpenedStore]:
         tail = LogTail(keeps_all=place.is_empty)
@@ -142,10 +140,11 @@ def open_with_store(
 
 
 def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> OpenedStore:
-    """Open the store of a log that is in order, or build it anew from that (RS-6).
+    """Open the run store of an intact log, or rebuild it from that log (RS-6).
 
-    Raises `AcknowledgedDataLost` where the store proves that the log has lost its end,
-    `DirectoryRefused` where it is needed and cannot be used, and `LogNeeded`.
+    Raises `AcknowledgedDataLost` if the store proves that the log has lost its end,
+    `DirectoryRefused` if the store is needed and unusable, and `LogNeeded` if more of the log must
+    be read.
     """
     base, group_id = log.superblock.base, log.superblock.group_id
     database = open_database(place, group_id, base_op=base.op)
@@ -175,7 +174,7 @@ def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> O
                 raise not_now(place, cause) from cause
             if not state.applied_op:
                 raise
-            # The log is in order, so the rows are not: an older file under a newer WAL, or damage.
+            # The log is intact, so the store is wrong: it is corrupt, or older than its WAL file.
             open_database(place, group_id, base_op=base.op, doubt=str(error)).close()
             raise LogNeeded from error
     except BaseException:
