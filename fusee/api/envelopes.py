@@ -74,9 +74,9 @@ class BadCall(Exception):
     """The received bytes are not a valid envelope."""
 
 
-def encode(said: Said) -> bytes:
+def encode(envelope: Said) -> bytes:
     """Encode an envelope."""
-    return _encode(said)
+    return _encode(envelope)
 
 
 def decode(data: bytes | bytearray | memoryview) -> Said:
@@ -87,19 +87,19 @@ def decode(data: bytes | bytearray | memoryview) -> Said:
         raise BadCall(str(error)) from None
 
 
-class _Asking(CallStruct, frozen=True, tag="call"):
+class _CallHeader(CallStruct, frozen=True, tag="call"):
     """The start of a `Call`, which every release can decode."""
 
     number: Number
 
 
-class _Answering(CallStruct, frozen=True, tag="answer"):
+class _AnswerHeader(CallStruct, frozen=True, tag="answer"):
     """The start of an `Answer`, which every release can decode."""
 
     number: Number
 
 
-_decode_numbered = msgspec.msgpack.Decoder(_Asking | _Answering).decode
+_decode_numbered = msgspec.msgpack.Decoder(_CallHeader | _AnswerHeader).decode
 
 
 def unread(data: bytes | bytearray, error: BadCall) -> Call | Answer | None:
@@ -112,7 +112,7 @@ def unread(data: bytes | bytearray, error: BadCall) -> Call | Answer | None:
         found = _decode_numbered(data)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
-    said = Unread(str(error))
-    if isinstance(found, _Answering):
-        return Answer(found.number, said)
-    return Call(found.number, None, said)
+    envelope = Unread(str(error))
+    if isinstance(found, _AnswerHeader):
+        return Answer(found.number, envelope)
+    return Call(found.number, None, envelope)

@@ -4,9 +4,9 @@ Every transport has one method, `Caller.call(request)`: the local engine, the ro
 the admin socket and the simulator. To add a call, add its request here and to `ClientRequest`, and
 its handler to `fusee.client.local`.
 
-Requests travel as msgpack arrays. Tags are never reused, and fields are only appended, with a
+Requests are sent as msgpack arrays. Tags are never reused, and fields are only appended, with a
 default; an older release ignores them. A request may be carried out more than once, because its
-origin sends it again after a failover; the IDs in it make that one start or one signal.
+origin sends it again after a failover; the IDs in it ensure that it takes effect once.
 """
 
 from __future__ import annotations
@@ -93,8 +93,10 @@ class Caller(Protocol):
 
 def unreadable_answer(text: str) -> EngineError:
     """Return the error for an answer that only a later release can decode."""
-    done = "the primary has done what was asked"
-    return EngineError(f"{done}, and this release does not understand its answer: {text}")
+    done = "the primary has executed the request"
+    return EngineError(
+        f"{done}, but this release does not understand its answer ({text}); upgrade this replica"
+    )
 
 
 class Start(Request[StartReply], frozen=True, tag="start"):

@@ -59,7 +59,7 @@ class ForwardedRequestHandler:
 
     def __init__(
         self,
-        here: LocalDispatcher,
+        local: LocalDispatcher,
         leads: Callable[[], bool],
         registry: Registry,
         transport: CallTransport,
@@ -67,7 +67,7 @@ class ForwardedRequestHandler:
         replica: str,
         accepts_unknown_workflows: bool,
     ) -> None:
-        self._here = here
+        self._local = local
         self._leads = leads
         self._registry = registry
         self._transport = transport
@@ -76,12 +76,12 @@ class ForwardedRequestHandler:
         self._calls: dict[tuple[int, int], asyncio.Task[None]] = {}
         self._counts: Counter[int] = Counter()
         """How many of those calls each slot has made."""
-        self._taken: dict[tuple[int, int], asyncio.Future[None]] = {}
+        self._more_requests: dict[tuple[int, int], asyncio.Future[None]] = {}
         """For each answer that is sent in parts: completes when the origin asks for the next."""
-        self._lines: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._send_locks: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
         """For each slot: held by the answer that waits for buffer space; later ones queue here."""
 
-    def called(self, slot: int, call: Call) -> None:
+    def on_call(self, slot: int, call: Call) -> None:
         """Begin to execute a call. It is answered unless its origin disconnects first."""
         if not self._leads():
             answer = Answer(call.number, NotPrimaryReply(may_have_begun=False))
@@ -89,14 +89,14 @@ class ForwardedRequestHandler:
                 return
         key = slot, call.number
         if key in self._calls or self._counts[slot] >= _CALLS_MAX:
-            self._transport.hang_up(slot, "calls without end")
+            self._transport.hang_up(slot, "too many calls, or a call number that is in use")
             return
         task = asyncio.get_running_loop().create_task(self._serve(slot, call))
         self._calls[key] = task
         self._counts[slot] += 1
-        task.add_done_callback(lambda _: self._served(slot, call.number))
+        task.add_done_callback(lambda _: self._on_done(slot, call.number))
 
-    def _served(self, slot: int, number: int) -> None:
+    def _on_done(self, slot: int, number: int) -> None:
         del self._calls[slot, number]
         self._counts[slot] -= 1
 
@@ -106,11 +106,11 @@ class ForwardedRequestHandler:
         if task is not None:
             task.cancel()
 
-    def more(self, slot: int, number: int) -> None:
+    def on_more(self, slot: int, number: int) -> None:
         """Let the next part of an answer be sent: the origin has received the previous one."""
-        taken = self._taken.get((slot, number))
-        if taken is not None and not taken.done():
-            taken.set_result(None)
+        requested = self._more_requests.get((slot, number))
+        if requested is not None and not requested.done():
+            requested.set_result(None)
 
     def disconnected(self, slot: int) -> None:
         """Cancel the calls of a replica that has disconnected. It will retry them."""
@@ -128,29 +128,29 @@ class ForwardedRequestHandler:
     async def _serve(self, slot: int, call: Call) -> None:
         timeout_s = None if call.timeout_ms is None else call.timeout_ms / 1000
         limit = asyncio.timeout(timeout_s)
-        answered: CallReply
+        reply: CallReply
         try:
             async with limit:
-                answered = await self._carry_out(call.asked)
+                reply = await self._execute(call.asked)
         except (NotPrimary, EngineStopped):
-            answered = NotPrimaryReply(may_have_begun=True)
+            reply = NotPrimaryReply(may_have_begun=True)
         except Exception as error:
             if limit.expired():
                 return  # The origin has reached the same timeout.
             # If the error has stopped this engine, the origin should ask the next primary.
-            stopped = self._here.core.closing
-            level = self._here.format_level
-            answered = NotPrimaryReply(may_have_begun=True) if stopped else _refusal(error, level)
-        await self._answer(slot, call.number, answered)
+            stopped = self._local.core.closing
+            level = self._local.format_level
+            reply = NotPrimaryReply(may_have_begun=True) if stopped else _error_reply(error, level)
+        await self._answer(slot, call.number, reply)
 
-    async def _answer(self, slot: int, number: int, answered: CallReply) -> None:
-        data = encode(Answer(number, answered))
+    async def _answer(self, slot: int, number: int, reply: CallReply) -> None:
+        data = encode(Answer(number, reply))
         if len(data) > ADMIN_ANSWER_BYTES_MAX:
             error = Overloaded(
-                f"the answer has {len(data):,} bytes, more than travels between replicas: ask for"
-                f" less, or ask on the primary, replica {self._replica}"
+                f"the answer has {len(data):,} bytes, which is more than replicas send to each"
+                f" other: ask for less, or make the call on the primary, replica {self._replica}"
             )
-            data = encode(Answer(number, _refusal(error, self._here.format_level)))
+            data = encode(Answer(number, _error_reply(error, self._local.format_level)))
         if len(data) <= ANSWER_PART_BYTES_MAX:
             await self._send(slot, data)
         else:
@@ -162,9 +162,9 @@ class ForwardedRequestHandler:
         If the connection has ended, the transport reports that (PL-4), and `disconnected` cancels
         this task.
         """
-        line = self._lines[slot]
-        if line.locked() or not self._transport.send(slot, data):
-            async with line:
+        lock = self._send_locks[slot]
+        if lock.locked() or not self._transport.send(slot, data):
+            async with lock:
                 while not self._transport.send(slot, data):  # noqa: ASYNC110 - another thread writes
                     await asyncio.sleep(SEND_AGAIN_S)
 
@@ -172,40 +172,42 @@ class ForwardedRequestHandler:
         """Send an answer that is larger than a frame, such as a long list of runs or a journal."""
         key, last = (slot, number), (len(data) - 1) // ANSWER_PART_BYTES_MAX
         try:
-            for place in range(last + 1):
-                start = place * ANSWER_PART_BYTES_MAX
-                some = data[start : start + ANSWER_PART_BYTES_MAX]
-                taken = self._taken[key] = asyncio.get_running_loop().create_future()
-                await self._send(slot, encode(Part(number, some, place == last)))
-                if place == last:
+            for index in range(last + 1):
+                start = index * ANSWER_PART_BYTES_MAX
+                chunk = data[start : start + ANSWER_PART_BYTES_MAX]
+                requested = self._more_requests[key] = asyncio.get_running_loop().create_future()
+                await self._send(slot, encode(Part(number, chunk, index == last)))
+                if index == last:
                     return
-                await taken  # One part at a time, so that one answer cannot fill the connection.
+                await (
+                    requested
+                )  # One part at a time, so that one answer cannot fill the connection.
         finally:
-            self._taken.pop(key, None)
+            self._more_requests.pop(key, None)
 
-    async def _carry_out(self, asked: Request[Any] | Unread) -> CallReply:
-        if isinstance(asked, Unread):
+    async def _execute(self, sent: Request[Any] | Unread) -> CallReply:
+        if isinstance(sent, Unread):
             raise EngineError(
                 f"the primary, replica {self._replica} of release {__version__}, does not"
-                f" understand this call: {asked.text}"
+                f" understand this call: {sent.text}"
             )
-        request: Request[Any] = self._checked_start(asked) if isinstance(asked, Start) else asked
-        return request.answer_of(await self._here.call(request))
+        request: Request[Any] = self._checked_start(sent) if isinstance(sent, Start) else sent
+        return request.answer_of(await self._local.call(request))
 
-    def _checked_start(self, asked: Start) -> Start:
+    def _checked_start(self, sent: Start) -> Start:
         """Check a start against this engine's workflows, and return it with its retention set."""
-        check_id(asked.workflow_id, what="workflow ID")
-        workflow = self._registry.find(asked.workflow, asked.version)
-        if self._here.core.table.of_request(asked.workflow_id, asked.request_id) is not None:
+        check_id(sent.workflow_id, what="workflow ID")
+        workflow = self._registry.find(sent.workflow, sent.version)
+        if self._local.core.table.of_request(sent.workflow_id, sent.request_id) is not None:
             retention_s = 0  # A primary of another release has already started the run.
         elif workflow is None:
-            retention_s = self._retention_without_code(asked)
+            retention_s = self._retention_without_code(sent)
         else:
-            self._check_input(workflow, asked)
+            self._check_input(workflow, sent)
             retention_s = workflow.retention_s
-        return replace(asked, retention_s=retention_s, is_acknowledged=True)
+        return replace(sent, retention_s=retention_s, is_acknowledged=True)
 
-    def _retention_without_code(self, asked: Start) -> int:
+    def _retention_without_code(self, sent: Start) -> int:
         """Return the retention for a workflow that only the origin has, or raise `UnknownWorkflow`.
 
         An accepted run is held until a replica with its code is the primary.
@@ -216,30 +218,34 @@ class ForwardedRequestHandler:
                 " accept_unknown_workflows = true to hold such runs until a replica that has it"
                 " leads"
             )
-        elif asked.on_conflict == "terminate_existing":
+        elif sent.on_conflict == "terminate_existing":
             advice = (
-                "accept_unknown_workflows does not apply with terminate_existing, which would end a"
-                " run for one that cannot move. Start it again when the deploy has finished"
+                "accept_unknown_workflows does not apply with terminate_existing, which would"
+                " replace an open run with one that is held. Start it again when the deploy has"
+                " finished"
             )
-        elif asked.retention_s is None:
+        elif sent.retention_s is None:
             advice = level_needed("accept_unknown_workflows", FormatLevel.START_CONTEXT)
         else:
-            return asked.retention_s
-        known = ", ".join(self._registry.versions(asked.workflow)) or "none"
+            return sent.retention_s
+        known = ", ".join(self._registry.versions(sent.workflow)) or "none"
         raise UnknownWorkflow(
-            f"workflow {asked.workflow}@{asked.version} is not registered with the primary,"
+            f"workflow {sent.workflow}@{sent.version} is not registered with the primary,"
             f" replica {self._replica} (registered versions: {known}): {advice}"
         )
 
-    def _check_input(self, workflow: Workflow[Any, Any], asked: Start) -> None:
+    def _check_input(self, workflow: Workflow[Any, Any], sent: Start) -> None:
         try:
-            workflow.signature.decode_call(asked.input)
+            workflow.signature.decode_call(sent.input)
         except DecodeError as error:
-            text = f"the primary, replica {self._replica}, reads other arguments: {error}"
+            text = (
+                f"the arguments do not match the workflow on the primary, replica {self._replica}:"
+                f" {error}"
+            )
             raise PayloadMismatch(text) from None
 
 
-def _refusal(error: Exception, format_level: int) -> ErrorReply:
+def _error_reply(error: Exception, format_level: int) -> ErrorReply:
     """Encode an error as a reply. The handle of a run in it is replaced by the run's ordinal."""
     ordinal = 0
     if isinstance(error, AlreadyRunning | AlreadyFinished):

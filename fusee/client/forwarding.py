@@ -55,21 +55,21 @@ class TooManyRequests(Exception):
     """Too many calls or bytes are already in flight; nothing was sent."""
 
 
-class _Away:
+class _PendingCall:
     """One forwarded call that is waiting for its answer."""
 
-    __slots__ = ("future", "is_patient", "parts", "size_bytes", "slot")
+    __slots__ = ("future", "is_unlimited", "parts", "size_bytes", "slot")
 
     def __init__(
         self,
         slot: int,
         size_bytes: int,
-        is_patient: bool,
+        is_unlimited: bool,
         future: asyncio.Future[CallReply | Unread],
     ) -> None:
         self.slot = slot
         self.size_bytes = size_bytes
-        self.is_patient = is_patient
+        self.is_unlimited = is_unlimited
         self.future = future
         self.parts = bytearray()
         """The parts received so far of an answer that is larger than a frame."""
@@ -81,111 +81,113 @@ class PendingRequests:
     def __init__(self, transport: CallTransport, loop: asyncio.AbstractEventLoop) -> None:
         self._transport = transport
         self._loop = loop
-        self._away: dict[int, _Away] = {}
-        self._last = 0
-        self._patient_count = 0
+        self._calls: dict[int, _PendingCall] = {}
+        self._last_number = 0
+        self._unlimited_count = 0
         """How many of them have no timeout, such as waits for a run's result."""
         self._bytes = 0
-        self._unsaid: deque[tuple[int, bytes]] = deque()
+        self._unsent: deque[tuple[int, bytes]] = deque()
         """`Forget` and `More` messages that wait for buffer space; at most two for each call."""
 
-    async def ask(
-        self, slot: int, asked: Request[Any], timeout_s: float | None
+    async def send_request(
+        self, slot: int, request: Request[Any], timeout_s: float | None
     ) -> CallReply | Unread:
         """Send a request to a replica, and return its reply, which is never `NotPrimaryReply`.
 
         Raises `RequestLost` if no reply will come, and `TooManyRequests` if nothing could be sent.
         """
-        self._last = number = self._last + 1
+        self._last_number = number = self._last_number + 1
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
-        data = encode(Call(number, timeout_ms, cast("AnyRequest", asked)))
+        data = encode(Call(number, timeout_ms, cast("AnyRequest", request)))
         if len(data) > CALL_BYTES_MAX:
-            text = f"the call has {len(data):,} bytes, and {CALL_BYTES_MAX:,} travel to the primary"
+            text = (
+                f"the call has {len(data):,} bytes, but at most {CALL_BYTES_MAX:,} can be"
+                " forwarded to the primary; send less"
+            )
             raise PayloadTooLarge(text, len(data), CALL_BYTES_MAX, "call")
-        away = _Away(slot, len(data), timeout_s is None, self._loop.create_future())
-        self._check_room(away)
+        call = _PendingCall(slot, len(data), timeout_s is None, self._loop.create_future())
+        self._check_room(call)
         if not self._transport.send(slot, data):
             raise RequestLost(may_have_begun=False)
-        self._count(away, 1)
-        self._away[number] = away
+        self._count(call, 1)
+        self._calls[number] = call
         try:
-            answered = await away.future
+            reply = await call.future
         except asyncio.CancelledError:
-            if away.future.cancelled():  # Otherwise it was lost or answered at the same time.
-                self._insist(slot, Forget(number))
+            if call.future.cancelled():  # Otherwise it was lost or answered at the same time.
+                self._send_reliably(slot, Forget(number))
             raise
         finally:
-            del self._away[number]
-            self._count(away, -1)
-        if isinstance(answered, NotPrimaryReply):
-            raise RequestLost(answered.may_have_begun)
-        return answered
+            del self._calls[number]
+            self._count(call, -1)
+        if isinstance(reply, NotPrimaryReply):
+            raise RequestLost(reply.may_have_begun)
+        return reply
 
-    def _check_room(self, away: _Away) -> None:
-        if away.is_patient:
-            is_full = self._patient_count >= WAITING_CALLS_MAX
+    def _check_room(self, call: _PendingCall) -> None:
+        if call.is_unlimited:
+            is_full = self._unlimited_count >= WAITING_CALLS_MAX
         else:
-            count = len(self._away) - self._patient_count
+            count = len(self._calls) - self._unlimited_count
             is_full = count >= CALLS_AWAY_MAX or (
-                count > 0 and self._bytes + away.size_bytes > CALLS_AWAY_BYTES_MAX
+                count > 0 and self._bytes + call.size_bytes > CALLS_AWAY_BYTES_MAX
             )
         if is_full:
             raise TooManyRequests
 
-    def _count(self, away: _Away, change: int) -> None:
-        self._bytes += change * away.size_bytes
-        self._patient_count += change * away.is_patient
+    def _count(self, call: _PendingCall, change: int) -> None:
+        self._bytes += change * call.size_bytes
+        self._unlimited_count += change * call.is_unlimited
 
-    # ------------------------------------------------------------ what is heard
+    # ------------------------------------------------------------ incoming messages
 
-    def answered(self, slot: int, answer: Answer) -> None:
+    def on_answer(self, slot: int, answer: Answer) -> None:
         """Complete the call that an answer belongs to. A late answer is ignored."""
-        away = self._away.get(answer.number)
-        if away is not None and away.slot == slot and not away.future.done():
-            away.future.set_result(answer.answered)
+        call = self._calls.get(answer.number)
+        if call is not None and call.slot == slot and not call.future.done():
+            call.future.set_result(answer.answered)
 
     def take_part(self, slot: int, part: Part) -> Answer | None:
         """Add a part of a large answer; return the answer once it is complete. Raises `BadCall`."""
-        away = self._away.get(part.number)
-        if away is None or away.slot != slot:
+        call = self._calls.get(part.number)
+        if call is None or call.slot != slot:
             return None
-        away.parts += part.data
-        if len(away.parts) > ADMIN_ANSWER_BYTES_MAX:
-            raise BadCall("an answer without end")
+        call.parts += part.data
+        if len(call.parts) > ADMIN_ANSWER_BYTES_MAX:
+            raise BadCall("an answer exceeds the size limit")
         if not part.is_last:
-            self._insist(slot, More(part.number))
+            self._send_reliably(slot, More(part.number))
             return None
-        answer = decode(away.parts)
+        answer = decode(call.parts)
         if not isinstance(answer, Answer):
-            raise BadCall("the parts of an answer are none")
+            raise BadCall("the parts do not form an answer")
         return answer
 
-    def _insist(self, slot: int, said: Forget | More) -> None:
+    def _send_reliably(self, slot: int, message: Forget | More) -> None:
         """Send a message, retrying while the buffer is full: a call would hang if it were lost."""
-        if self._unsaid or not self._transport.send(slot, encode(said)):
-            self._unsaid.append((slot, encode(said)))
-            if len(self._unsaid) == 1:
-                self._loop.call_later(SEND_AGAIN_S, self._say_rest)
+        if self._unsent or not self._transport.send(slot, encode(message)):
+            self._unsent.append((slot, encode(message)))
+            if len(self._unsent) == 1:
+                self._loop.call_later(SEND_AGAIN_S, self._retry_unsent)
 
-    def _say_rest(self) -> None:
-        while self._unsaid and self._transport.send(*self._unsaid[0]):
-            self._unsaid.popleft()
-        if self._unsaid:
-            self._loop.call_later(SEND_AGAIN_S, self._say_rest)
+    def _retry_unsent(self) -> None:
+        while self._unsent and self._transport.send(*self._unsent[0]):
+            self._unsent.popleft()
+        if self._unsent:
+            self._loop.call_later(SEND_AGAIN_S, self._retry_unsent)
 
-    def lose(self, is_lost: Callable[[int], bool]) -> None:
-        """Fail with `RequestLost` the calls that were sent to the slots for which `is_lost` holds.
-        """
-        self._unsaid = deque(one for one in self._unsaid if not is_lost(one[0]))
-        lost = [away.future for away in self._away.values() if is_lost(away.slot)]
+    def fail_lost(self, is_lost: Callable[[int], bool]) -> None:
+        """Fail the calls to each slot for which `is_lost` is true, with `RequestLost`."""
+        self._unsent = deque(one for one in self._unsent if not is_lost(one[0]))
+        lost = [call.future for call in self._calls.values() if is_lost(call.slot)]
         fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
 
     def stop(self, error: EngineError) -> None:
         """Fail all calls, because the engine has stopped."""
-        self._unsaid.clear()
-        for away in self._away.values():
-            if not away.future.done():
-                away.future.set_exception(error)
+        self._unsent.clear()
+        for call in self._calls.values():
+            if not call.future.done():
+                call.future.set_exception(error)
 
 
 class RunAt(msgspec.Struct, frozen=True):
@@ -194,13 +196,13 @@ class RunAt(msgspec.Struct, frozen=True):
     ordinal: int
 
 
-def value_of(answered: CallReply | Unread) -> Any:
+def value_of(reply: CallReply | Unread) -> Any:
     """Return a successful reply, or raise the error that it carries."""
-    if isinstance(answered, Unread):
-        raise unreadable_answer(answered.text)
-    if not isinstance(answered, ErrorReply):
-        return answered
-    error = decode_failure(answered.failure)
+    if isinstance(reply, Unread):
+        raise unreadable_answer(reply.text)
+    if not isinstance(reply, ErrorReply):
+        return reply
+    error = decode_failure(reply.failure)
     if isinstance(error, AlreadyRunning | AlreadyFinished):
-        error.run = RunAt(answered.ordinal)
+        error.run = RunAt(reply.ordinal)
     raise error

@@ -77,7 +77,7 @@ class LocalDispatcher:
         self.finding: SearchService | None = None
         """Answers lists and counts; None if there is no run store."""
         self._waiters: set[asyncio.Future[Any]] = set()
-        self._unheard = UnobservedFailures(core, loop)
+        self._unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls are waiting for the log's backpressure to end."""
         self._room: asyncio.Event = asyncio.Event()
@@ -110,14 +110,14 @@ class LocalDispatcher:
         """Call `begin` with a callback, and return the value that is passed to that callback."""
         future: asyncio.Future[Any] = self._loop.create_future()
         self._guarded(begin, partial(self._answer, future))
-        return await self._heard(future)
+        return await self._wait_for(future)
 
     def _answer(self, future: asyncio.Future[Any], value: object) -> None:
         if not future.done():
             future.set_result(value)
             self.core.has_answered = True
 
-    async def _heard(self, future: asyncio.Future[T]) -> T:
+    async def _wait_for(self, future: asyncio.Future[T]) -> T:
         self._waiters.add(future)
         try:
             return await future
@@ -136,8 +136,8 @@ class LocalDispatcher:
             self._check_usable()
         future: asyncio.Future[bool] = self._loop.create_future()
         self._confirm(partial(self._answer, future))
-        if not await self._heard(future):
-            raise NotPrimary("this replica has lost the lead; the answer is the next primary's")
+        if not await self._wait_for(future):
+            raise NotPrimary("this replica is no longer the primary; ask the next one")
 
     def _guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call into the engine, and stop the engine if that raises anything but a refusal.
@@ -157,9 +157,9 @@ class LocalDispatcher:
         """Wait until everything up to `ticket` is committed."""
         future: asyncio.Future[None] = self._loop.create_future()
         self.core.gate.when(ticket, partial(self._answer, future), None)
-        await self._heard(future)
+        await self._wait_for(future)
 
-    def lose(self, error: NotPrimary) -> None:
+    def fail_waiters(self, error: NotPrimary) -> None:
         """Fail all waiting calls, in batches, because this engine is no longer the primary."""
         waiters, self._waiters = self._waiters, set()
         fail_in_batches(self._loop, waiters, lambda: error)
@@ -171,10 +171,10 @@ class LocalDispatcher:
             if not future.done():
                 future.set_exception(error)
         self._waiters.clear()
-        self._unheard.tell()
+        self._unobserved.log_all()
         self._room.set()
 
-    def room_again(self) -> None:
+    def wake_if_room(self) -> None:
         """Wake the calls that wait for room, if the log takes new work again."""
         if not self._is_under_pressure():
             self._room.set()
@@ -186,7 +186,7 @@ class LocalDispatcher:
             return
         if self.waiting_for_room >= WAITING_CALLS_MAX:
             raise Overloaded(
-                f"{WAITING_CALLS_MAX} calls wait for the disk already; try again later"
+                f"{WAITING_CALLS_MAX} calls are already waiting for the disk; try again later"
             )
         self.waiting_for_room += 1
         try:
@@ -196,7 +196,10 @@ class LocalDispatcher:
                     await self._room.wait()
                     self._check_usable()
         except TimeoutError:
-            text = f"the disk did not catch up within {ADMISSION_TIMEOUT_S:g} s; nothing was done"
+            text = (
+                f"the disk did not catch up within {ADMISSION_TIMEOUT_S:g} s; nothing was done, so"
+                " try again later"
+            )
             raise Overloaded(text) from None
         finally:
             self.waiting_for_room -= 1
@@ -204,7 +207,7 @@ class LocalDispatcher:
     def _is_under_pressure(self) -> bool:
         return self.core.log.pressure is not _NO_PRESSURE
 
-    async def _refusing(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def _call_or_refuse(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call into the engine; raise a refusal only once the state behind it is committed."""
         try:
             return self._guarded(call, *args, **kwargs)
@@ -238,11 +241,14 @@ class LocalDispatcher:
         )
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
-        admitted = await self._refusing(start.start, self.core, workflow_id, started, policy)
+        admitted = await self._call_or_refuse(start.start, self.core, workflow_id, started, policy)
         if admitted.warning:
             self._warn(admitted.warning)
         if admitted.input_differs:
-            self._warn(f"start of {workflow_id!r}: the run that was found has another input")
+            self._warn(
+                f"start of {workflow_id!r} returned an existing run, which has another input; the"
+                " new input is ignored"
+            )
         if request.is_acknowledged:
             await self.committed(admitted.ticket)
             if not admitted.started_by_me:
@@ -256,18 +262,21 @@ class LocalDispatcher:
             self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
         given = self.entropy(16).hex() if signal_id is None else signal_id
         unique = check_id(given, what="signal_id")
-        signalled = await self._refusing(
+        signalled = await self._call_or_refuse(
             signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
         if signalled.input_differs:
-            self._warn(f"signal {unique!r} of {workflow_id!r} came again with another value")
+            self._warn(
+                f"signal {unique!r} of {workflow_id!r} came again with another value; the first"
+                " value is kept"
+            )
         await self.committed(signalled.ticket)
         return signalled.input_differs
 
     async def _delete(self, request: requests.Delete) -> Deleted:
         workflow_id, ordinal = request.workflow_id, request.ordinal
         await self._admit()
-        deleted, ticket = await self._refusing(delete.delete, self.core, workflow_id, ordinal)
+        deleted, ticket = await self._call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
         await self.committed(ticket)
         if not deleted.was_there:
             await self._confirmed()
@@ -309,7 +318,7 @@ class LocalDispatcher:
     async def _show(
         self, request: requests.Show
     ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
-        def look(
+        def read(
             found: RunState | Finished,
         ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
             info = describe.describe(found, self.core.journal_limits)
@@ -317,31 +326,31 @@ class LocalDispatcher:
                 return info, []
             return info, describe.journal(found, full_inputs=request.full_inputs)
 
-        return await self._view(request.workflow_id, request.ordinal, look)
+        return await self._read_run(request.workflow_id, request.ordinal, read)
 
     async def _newest(self, request: requests.Newest) -> int:
-        return await self._view(request.workflow_id, None, lambda found: found.ordinal)
+        return await self._read_run(request.workflow_id, None, lambda found: found.ordinal)
 
-    async def _view(
-        self, workflow_id: str, ordinal: int | None, look: Callable[[RunState | Finished], T]
+    async def _read_run(
+        self, workflow_id: str, ordinal: int | None, read: Callable[[RunState | Finished], T]
     ) -> T:
         self._check_usable()
         found = self.core.table.find(workflow_id, ordinal)
         if found is None:
             raise await self._not_found(workflow_id, ordinal)
-        seen = look(found)
+        value = read(found)
         await self.committed(_ticket_of(found))
         await self._confirmed()
-        return seen
+        return value
 
     async def _runs(self, request: requests.Runs) -> RunPage:
-        return await self._found(lambda finding: finding.find(ListRequest(*astuple(request))))
+        return await self._search(lambda search: search.find(ListRequest(*astuple(request))))
 
     async def _count(self, request: requests.Count) -> RunCount:
         wanted = ListRequest(request.query, keys=request.keys)
-        return await self._found(lambda finding: finding.count(wanted))
+        return await self._search(lambda search: search.count(wanted))
 
-    async def _found(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
+    async def _search(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
         # Confirm first: afterwards the engine knows all that its node had decided (FR-2).
         await self._confirmed()
         self._check_usable()
@@ -357,15 +366,15 @@ class LocalDispatcher:
             else:
                 future.set_exception(error)
 
-        asking = self._loop.create_task(ask(self.finding))
-        asking.add_done_callback(take)
+        task = self._loop.create_task(ask(self.finding))
+        task.add_done_callback(take)
         try:
-            return await self._heard(future)
+            return await self._wait_for(future)
         except Exception:
             self._check_usable()  # The store may be closed because another replica leads.
             raise
         finally:
-            asking.cancel()
+            task.cancel()
 
     async def _result(self, request: requests.Result) -> tuple[int, Closed]:
         """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
@@ -404,7 +413,7 @@ class LocalDispatcher:
             self._check_usable()  # A call between two waits misses a stop or a failover.
             found, following = following, None
         if found.closed_status is _FAILED:
-            self._unheard.hear(f"{found.workflow_id}/{found.ordinal}")
+            self._unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
         return ordinal, found.closed()
 
 

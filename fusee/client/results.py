@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-UNHEARD_S = 1.0
+UNOBSERVED_S = 1.0
 """How long a caller has to ask for the result of a failed run before the failure is logged."""
-UNHEARD_MAX = 1_000
+UNOBSERVED_MAX = 1_000
 
 
 async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str) -> T:
@@ -43,8 +43,8 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
             return await waiting
     except TimeoutError:
         text = (
-            f"run {workflow_id!r} did not end within {timeout_s:g} s; only the wait is over, and"
-            " describe() says where the run is"
+            f"run {workflow_id!r} did not end within {timeout_s:g} s; the run continues, and"
+            " describe() shows what it is waiting for"
         )
         raise TimeoutError(text) from None
 
@@ -88,16 +88,16 @@ class UnobservedFailures:
     def _note(self, failure: tuple[str, str]) -> None:
         run_key, how = failure
         self._failures[run_key] = how
-        if len(self._failures) >= UNHEARD_MAX:
-            self.tell()
+        if len(self._failures) >= UNOBSERVED_MAX:
+            self.log_all()
         elif self._timer is None:
-            self._timer = self._loop.call_later(UNHEARD_S, self.tell)
+            self._timer = self._loop.call_later(UNOBSERVED_S, self.log_all)
 
-    def hear(self, run_key: str) -> None:
+    def observe(self, run_key: str) -> None:
         """A caller has received the result of a run, so do not log its failure."""
         self._failures.pop(run_key, None)
 
-    def tell(self) -> None:
+    def log_all(self) -> None:
         """Log the failures that no caller has asked for."""
         if self._timer is not None:
             self._timer.cancel()
@@ -113,28 +113,28 @@ class ResultWaiters:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._ends: dict[tuple[str, int], _End] = {}
+        self._waits: dict[tuple[str, int], _SharedWait] = {}
 
     async def wait(
         self, workflow_id: str, ordinal: int, ask: Callable[[], Coroutine[Any, Any, Closed]]
     ) -> Closed:
         """Return the record that closed a run. Only the first waiter's `ask` is called."""
         key = workflow_id, ordinal
-        end = self._ends.get(key)
-        if end is None:
-            end = self._ends[key] = _End(self._loop.create_task(ask()))
-        end.waiters += 1
+        shared = self._waits.get(key)
+        if shared is None:
+            shared = self._waits[key] = _SharedWait(self._loop.create_task(ask()))
+        shared.waiters += 1
         try:
-            return await asyncio.shield(end.task)
+            return await asyncio.shield(shared.task)
         finally:
-            end.waiters -= 1
-            if not end.waiters:
-                end.task.cancel()
-                if self._ends.get(key) is end:
-                    del self._ends[key]
+            shared.waiters -= 1
+            if not shared.waiters:
+                shared.task.cancel()
+                if self._waits.get(key) is shared:
+                    del self._waits[key]
 
 
-class _End:
+class _SharedWait:
     """The shared task that waits for one run, and the number of its waiters."""
 
     __slots__ = ("task", "waiters")

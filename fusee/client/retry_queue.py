@@ -30,7 +30,7 @@ class RetryQueue:
         self._waiting: dict[asyncio.Future[None], None] = {}  # In order of arrival.
         self._timer: asyncio.TimerHandle | None = None
         self._pause_s = PAUSE_S_MIN
-        self._has_tried = self._is_lost = False
+        self._has_tried = self._has_returned = False
         """Whether calls retried after the last pause, and whether any of them came back."""
 
     def check_room(self) -> None:
@@ -48,9 +48,9 @@ class RetryQueue:
             return
         turn: asyncio.Future[None] = self._loop.create_future()
         self._waiting[turn] = None
-        self._is_lost = True
+        self._has_returned = True
         if self._timer is None:
-            self._timer = self._loop.call_later(self._pause_s, self._look)
+            self._timer = self._loop.call_later(self._pause_s, self._on_timer)
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(until_s):
@@ -58,13 +58,13 @@ class RetryQueue:
         finally:
             self._waiting.pop(turn, None)
 
-    def change(self) -> None:
+    def retry_all(self) -> None:
         """Let all calls retry, in batches, because the primary has changed."""
         self.changes += 1
         if self._timer is not None:
             self._timer.cancel()
-        self._begin_anew()
-        self._let_go(len(self._waiting))
+        self._reset()
+        self._release(len(self._waiting))
 
     def stop(self) -> None:
         """Wake all calls, because the engine has stopped."""
@@ -73,20 +73,20 @@ class RetryQueue:
             if not turn.done():
                 turn.set_result(None)
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         self._timer, self._pause_s, self._has_tried = None, PAUSE_S_MIN, False
 
-    def _look(self) -> None:
+    def _on_timer(self) -> None:
         if not self._waiting:
-            self._begin_anew()
+            self._reset()
             return
-        is_heard = self._has_tried and not self._is_lost
-        self._let_go(len(self._waiting) if is_heard else TRIES_MAX)
-        self._has_tried, self._is_lost = True, False
+        is_answered = self._has_tried and not self._has_returned
+        self._release(len(self._waiting) if is_answered else TRIES_MAX)
+        self._has_tried, self._has_returned = True, False
         self._pause_s = min(2 * self._pause_s, PAUSE_S_MAX)
-        self._timer = self._loop.call_later(self._pause_s, self._look)
+        self._timer = self._loop.call_later(self._pause_s, self._on_timer)
 
-    def _let_go(self, count: int) -> None:
+    def _release(self, count: int) -> None:
         turns = [turn for turn, _ in zip(self._waiting, range(count), strict=False)]
         for turn in turns:
             del self._waiting[turn]

@@ -56,10 +56,10 @@ T = TypeVar("T")
 
 CALL_S = 30.0
 """How long a call is retried before it fails."""
-_TOO_MANY = "too many calls are on their way to the primary; try again later"
-_REPLACED = "this replica was replaced: only the others reach a primary"
-_OVERLOADED = "the primary is overloaded, and one before may have done what was asked"
-_REPEAT = "repeat the call with the same id"
+_TOO_MANY = "too many calls are in flight to the primary; try again later"
+_REPLACED = "this replica was replaced, so use another replica of the group"
+_OVERLOADED = "the primary is overloaded, and an earlier primary may have applied this request"
+_REPEAT = "retry with the same request or signal ID, and it will not be applied twice"
 
 
 class RequestRouter:
@@ -67,23 +67,23 @@ class RequestRouter:
 
     def __init__(
         self,
-        here: LocalDispatcher,
+        local: LocalDispatcher,
         roles: Roles,
         transport: CallTransport,
         handler: ForwardedRequestHandler,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
     ) -> None:
-        self._here = here
+        self._local = local
         self._roles = roles
         self._transport = transport
         self._handler = handler
         self._check_usable = check_usable
-        self._outgoing = PendingRequests(transport, loop)
+        self._pending = PendingRequests(transport, loop)
         self._loop = loop
         self._calls, self._results = RetryQueue(loop), RetryQueue(loop)
         """The calls that wait for a primary: those with a time limit, and those without."""
-        self._ends = ResultWaiters(loop)
+        self._result_waiters = ResultWaiters(loop)
         self._routes: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
             Start: self._start,
             Signal: self._signal,
@@ -91,55 +91,55 @@ class RequestRouter:
             Result: self._result,
         }
         """The requests that need preparation before they can be retried safely."""
-        transport.listen(self._hear, self._disconnected)
+        transport.listen(self._on_message, self._disconnected)
 
-    # ------------------------------------------------------------ what happens around it
+    # ------------------------------------------------------------ events
 
     def role_changed(self) -> None:
         """The primary has changed or is unknown: retry every call that is waiting."""
         primary = self._roles.primary
-        self._outgoing.lose(lambda slot: slot != primary)
-        self._calls.change()
-        self._results.change()
+        self._pending.fail_lost(lambda slot: slot != primary)
+        self._calls.retry_all()
+        self._results.retry_all()
 
     def stop(self, error: EngineError) -> None:
         """Fail all calls, because the engine has stopped."""
         self._handler.close()
-        self._outgoing.stop(error)
+        self._pending.stop(error)
         self._calls.stop()
         self._results.stop()
 
-    def _hear(self, slot: int, data: bytes) -> None:
+    def _on_message(self, slot: int, data: bytes) -> None:
         try:
-            said: Said | None = decode(data)
-            if isinstance(said, Part):
-                said = self._outgoing.take_part(slot, said)
+            message: Said | None = decode(data)
+            if isinstance(message, Part):
+                message = self._pending.take_part(slot, message)
         except BadCall as error:
-            said = unread(data, error)
-            if said is None:
+            message = unread(data, error)
+            if message is None:
                 self._transport.hang_up(slot, str(error))
-        match said:
+        match message:
             case Call():
-                self._handler.called(slot, said)
+                self._handler.on_call(slot, message)
             case Forget(number):
                 self._handler.forget(slot, number)
             case More(number):
-                self._handler.more(slot, number)
+                self._handler.on_more(slot, number)
             case Answer():
-                self._outgoing.answered(slot, said)
+                self._pending.on_answer(slot, message)
             case _:
                 pass  # More parts will follow.
 
     def _disconnected(self, slot: int) -> None:
         self._handler.disconnected(slot)
-        self._outgoing.lose(lambda lost: lost == slot)
+        self._pending.fail_lost(lambda lost: lost == slot)
 
     # ------------------------------------------------------------ calls
 
     @property
     def format_level(self) -> int:
         """See `Caller.format_level`."""
-        return self._here.core.log.format_level
+        return self._local.core.log.format_level
 
     def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """Execute a request on the primary; see `Caller.call`."""
@@ -152,13 +152,13 @@ class RequestRouter:
 
     async def _signal(self, request: Signal) -> bool:
         workflow_id, ordinal, signal_id = request.workflow_id, request.ordinal, request.signal_id
-        given = self._here.entropy(16).hex() if signal_id is None else signal_id
+        given = self._local.entropy(16).hex() if signal_id is None else signal_id
         request = replace(request, signal_id=check_id(given, what="signal_id"))
         self._check_usable()
         # Note the newest run now, so that a retry cannot deliver the signal to a second run.
         # No earlier run can know an ID that was just made.
         if ordinal is not None or signal_id is None:
-            newest = ordinal or max(1, committed_ordinal(self._here.core, workflow_id))
+            newest = ordinal or max(1, committed_ordinal(self._local.core, workflow_id))
         else:
             try:
                 newest = await self._execute(Newest(workflow_id))
@@ -196,12 +196,12 @@ class RequestRouter:
         request = Result(workflow_id, ordinal)
         if was_taken := self._roles.takes_calls:
             with suppress(NotPrimary):
-                return await self._here.call(request)
+                return await self._local.call(request)
 
         async def ask() -> Closed:
             return (await self._execute(request, wait_s=None, has_waited=was_taken))[1]
 
-        return ordinal, await self._ends.wait(workflow_id, ordinal, ask)
+        return ordinal, await self._result_waiters.wait(workflow_id, ordinal, ask)
 
     # ------------------------------------------------------------ retries
 
@@ -223,17 +223,17 @@ class RequestRouter:
         """
         identity = request.identity
         until_s = None if wait_s is None else self._loop.time() + wait_s
-        standby = self._results if wait_s is None else self._calls
+        queue = self._results if wait_s is None else self._calls
         if not has_waited:
-            standby.check_room()
+            queue.check_room()
         may_have_begun = False
         while self._may_try(until_s):
-            changes = standby.changes
+            changes = queue.changes
             limit = asyncio.timeout_at(until_s)
             try:
                 async with limit:
                     if self._roles.takes_calls:
-                        return await self._here.call(request)
+                        return await self._local.call(request)
                     return await self._forward(request, until_s)
             except NotPrimary:
                 may_have_begun = True
@@ -254,7 +254,7 @@ class RequestRouter:
             if may_have_begun and again is not None:
                 request = again
             has_waited = True
-            await standby.wait(changes, until_s)
+            await queue.wait(changes, until_s)
         raise _no_answer(identity if may_have_begun else "", self._roles.is_replaced)
 
     def _may_try(self, until_s: float | None) -> bool:
@@ -270,12 +270,14 @@ class RequestRouter:
         if primary is None:
             raise RequestLost(may_have_begun=False)
         left_s = None if until_s is None else max(0, until_s - self._loop.time())
-        sent = request.at_level(self._here.core.log.format_level)
-        return request.result_of(value_of(await self._outgoing.ask(primary, sent, left_s)))
+        sent = request.at_level(self._local.core.log.format_level)
+        return request.result_of(value_of(await self._pending.send_request(primary, sent, left_s)))
 
 
 def _no_answer(identity: str, is_replaced: bool) -> EngineError:
     text = _REPLACED if is_replaced else f"no primary has answered within {CALL_S:g} s"
     if identity:
-        return OutcomeUnknown(f"{text}, and one may have done what was asked; {_REPEAT}", identity)
-    return NoQuorum(text)
+        return OutcomeUnknown(
+            f"{text}. A primary may have applied this request; {_REPEAT}", identity
+        )
+    return NoQuorum(text if is_replaced else f"{text}; see `fusee cluster status`")

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Store(Protocol):
+class ApplyProgress(Protocol):
     """The part of `BatchApplier` that queries use."""
 
     def when_applied(self, op: int, then: Callable[[BaseException | None], object]) -> None:
@@ -66,7 +66,7 @@ class SearchService:
     def __init__(
         self,
         core: Core,
-        store: Store,
+        store: ApplyProgress,
         stored: SearchableStore,
         feed: Callable[[], object],
         run_aside: Callable[[Callable[[], None], str], BackgroundJob],
@@ -79,49 +79,53 @@ class SearchService:
         self._core = core
         self._store = store
         self._stored = stored
-        self._finder: SearchExecutor | None = None
+        self._executor: SearchExecutor | None = None
         self._run_aside = run_aside
         self._wake = wake
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._in_use = Lock()
         """Held by the thread that uses the connection, so that `close` can wait for it."""
-        self._asked = 0
+        self._query_count = 0
 
-    async def find(self, wanted: ListRequest) -> RunPage:
+    async def find(self, request: ListRequest) -> RunPage:
         """Return one page of a list. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
-        return await self._answer(lambda finder, held, now_us: finder.find(wanted, held, now_us))
+        return await self._answer(
+            lambda executor, held, now_us: executor.find(request, held, now_us)
+        )
 
-    async def count(self, wanted: ListRequest) -> RunCount:
+    async def count(self, request: ListRequest) -> RunCount:
         """Count runs. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
-        return await self._answer(lambda finder, held, now_us: finder.count(wanted, held, now_us))
+        return await self._answer(
+            lambda executor, held, now_us: executor.count(request, held, now_us)
+        )
 
-    async def _answer(self, look: Callable[[SearchExecutor, Held, int], T]) -> T:
-        if self._asked >= SEARCHES_MAX:
+    async def _answer(self, query: Callable[[SearchExecutor, Held, int], T]) -> T:
+        if self._query_count >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
-        self._asked += 1
+        self._query_count += 1
         try:
-            await self._applied(self._core.log.committed_op)
-            async with self._turn:
+            await self._wait_until_applied(self._core.log.committed_op)
+            async with self._lock:
                 self._stored.index.check_believed()
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
-                finder = self._finder = self._finder or self._connected()
+                executor = self._executor = self._executor or self._connect()
 
                 def work() -> T:
                     with self._in_use:
-                        return look(finder, held, now_us)
+                        return query(executor, held, now_us)
 
                 return await run_in_background(
                     work,
                     "fusee-finder",
                     self._run_aside,
                     self._wake,
-                    break_off=finder.break_off,
+                    break_off=executor.break_off,
                 )
         finally:
-            self._asked -= 1
+            self._query_count -= 1
 
-    def _connected(self) -> SearchExecutor:
+    def _connect(self) -> SearchExecutor:
         stored = self._stored
         try:
             connection = stored.place.connect()
@@ -129,7 +133,7 @@ class SearchService:
             raise unreadable(error) from error
         return SearchExecutor(connection, code=self._code, on_damage=stored.on_damage)
 
-    async def _applied(self, op: int) -> None:
+    async def _wait_until_applied(self, op: int) -> None:
         """Wait until the store has a batch, so that a list holds what was acknowledged before."""
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -147,22 +151,22 @@ class SearchService:
 
     def break_off(self) -> None:
         """Interrupt the running query, because the store is about to be closed."""
-        if self._finder is not None:
-            self._finder.break_off()
+        if self._executor is not None:
+            self._executor.break_off()
 
     def close(self) -> None:
         """Close the connection. Close the store first: in memory, it uses the same connection."""
-        if self._finder is None:
+        if self._executor is None:
             return
         # Python's sqlite3 must not close a connection that another thread uses.
         for _ in range(BREAKS_MAX):
             if self._in_use.acquire(timeout=END_S_MAX / BREAKS_MAX):
                 try:
-                    self._finder.close()
+                    self._executor.close()
                 finally:
                     self._in_use.release()
                 return
-            self._finder.break_off()
+            self._executor.break_off()
 
 
 def held_of(runs: Iterable[RunState | Finished]) -> Held:

@@ -34,12 +34,12 @@ def settle(
     """Call `end` on each future that is not done, in batches like `fail_in_batches`."""
     left = deque(waiters)
 
-    def go_on() -> None:
+    def settle_batch() -> None:
         for _ in range(min(len(left), TOLD_MAX)):
             future = left.popleft()
             if not future.done():
                 end(future)
         if left:
-            loop.call_soon(go_on)
+            loop.call_soon(settle_batch)
 
-    go_on()
+    settle_batch()

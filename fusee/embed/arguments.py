@@ -65,13 +65,19 @@ def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster |
 
         cluster = Cluster(**asdict(config.cluster))
     if cluster is not None and os.fspath(config.dir) == MEMORY:
-        raise ValueError("a replica of a cluster needs a directory: its promises must survive it")
+        raise ValueError(
+            "a replica of a cluster needs a directory, because its log must survive a restart;"
+            " pass a path instead of ':memory:'"
+        )
     return cluster
 
 
 def _check_python() -> None:
     if sys.flags.optimize:
-        raise EngineError("Fusee refuses to run under python -O: its asserts guard the log")
+        raise EngineError(
+            "Fusee refuses to run under python -O, which removes the assertions that protect its"
+            " log; start Python without -O and without PYTHONOPTIMIZE"
+        )
     if (
         sysconfig.get_config_var("Py_GIL_DISABLED")
         and os.environ.get("FUSEE_ALLOW_FREE_THREADED") != "1"

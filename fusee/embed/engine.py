@@ -62,7 +62,7 @@ class _OpenState:
 
     def __init__(self) -> None:
         self.life: Runtime | None = None
-        self.founding: PendingOpen | None = None
+        self.pending_open: PendingOpen | None = None
         """Opens a replica, whose group may not have been initialized yet."""
         self.systemd: SystemdNotifier | None = None
         self.health_server: HealthServer | None = None
@@ -89,7 +89,7 @@ class Engine(EngineCalls):
     ) -> None:
         self.config = config or EngineConfig()
         """The settings in force, from the arguments, the environment, the file and the defaults."""
-        self._assemble = assemble
+        self._open_backend = assemble
         self._registry = registry
         self._has_admin = has_admin
         self._surroundings = surroundings or Environment()
@@ -191,7 +191,7 @@ class Engine(EngineCalls):
         )
         surroundings, opening = Environment(), OpenParameters()
         return Engine(
-            _assemble(os.fspath(settings.dir), cluster, surroundings, opening),
+            _open_backend(os.fspath(settings.dir), cluster, surroundings, opening),
             Registry(workflows),
             settings,
             surroundings=surroundings,
@@ -199,16 +199,19 @@ class Engine(EngineCalls):
             joins_group=cluster is not None,
         )
 
-    # ------------------------------------------------------------ life
+    # ------------------------------------------------------------ opening and closing
 
     async def __aenter__(self) -> Self:
         if self._state.life is not None:
-            raise EngineError("this engine was opened before; call Engine.open again")
+            raise EngineError(
+                "this engine was opened before, and an engine opens only once; call Engine.open"
+                " again"
+            )
         loop = asyncio.get_running_loop()
         self._state.bridge.attach(loop)
         self._state.life = Runtime(
             loop,
-            self._assemble,
+            self._open_backend,
             self._registry,
             self.config,
             self._surroundings,
@@ -223,24 +226,24 @@ class Engine(EngineCalls):
         try:
             await self._open(self._state.life)
         except BaseException as error:
-            self._end_reports()
+            self._stop_health_reports()
             if isinstance(error, DirectoryLocked):  # Nothing was opened, so it may be tried again.
-                self._state.life = self._state.founding = None
+                self._state.life = self._state.pending_open = None
                 self._state.bridge.attach(None)
             raise
         if self._state.systemd is not None:
             self._state.systemd.report_ready()
         return self
 
-    async def _open(self, life: Runtime) -> None:
+    async def _open(self, runtime: Runtime) -> None:
         if not self._joins_group:
-            await life.open()
+            await runtime.open()
             return
         # Imported here because a standalone engine never waits for a group.
         from fusee.runtime.backends.bootstrap import PendingOpen
 
-        self._state.founding = PendingOpen(life, self._opening)
-        await self._state.founding.begin(is_ready=self.config.wait == "ready")
+        self._state.pending_open = PendingOpen(runtime, self._opening)
+        await self._state.pending_open.begin(is_ready=self.config.wait == "ready")
 
     async def __aexit__(
         self,
@@ -287,21 +290,20 @@ class Engine(EngineCalls):
             if self._state.systemd is not None:
                 self._state.systemd.report_closing()
             try:
-                if self._state.founding is not None:
-                    await self._state.founding.end()
+                if self._state.pending_open is not None:
+                    await self._state.pending_open.end()
                 await self._state.life.close(seconds(self.config.drain if drain is None else drain))
             finally:
-                self._end_reports()  # Last, so that probes see the engine closing.
+                self._stop_health_reports()  # Last, so that probes see the engine closing.
 
     @property
     def stopped(self) -> BaseException | None:
-        """The error that stopped the engine; None while it runs and after a normal close."""
+        """The error that stopped the engine; None while it runs, or after a normal close."""
         return None if self._state.life is None else self._state.life.stopped
 
     @property
     def life(self) -> Runtime:
-        """The internals of the open engine, for the command line and for tests. Not a public API.
-        """
+        """The internals of the open engine, for the command line and tests. Not a public API."""
         if self._state.life is None or not self._state.life.was_opened:
             raise EngineError(NOT_OPEN)
         return self._state.life
@@ -318,14 +320,14 @@ class Engine(EngineCalls):
         from fusee.admin.health.asgi import HealthApp
 
         self._has_health_app = True
-        if (life := self._state.life) is not None:
-            if asyncio._get_running_loop() is life.loop:  # pyright: ignore[reportPrivateUsage]
-                life.enable_metrics()
+        if (runtime := self._state.life) is not None:
+            if asyncio._get_running_loop() is runtime.loop:  # pyright: ignore[reportPrivateUsage]
+                runtime.enable_metrics()
             else:
-                life.wake_loop(life.enable_metrics)
-        return HealthApp(self._observer().look)
+                runtime.wake_loop(runtime.enable_metrics)
+        return HealthApp(self._health_monitor().read_vitals)
 
-    def _observer(self, wake: Wake | None = None) -> HealthMonitor:
+    def _health_monitor(self, wake: Wake | None = None) -> HealthMonitor:
         # Imported here because most engines serve no probes.
         from fusee.runtime.health import HealthMonitor
 
@@ -337,11 +339,13 @@ class Engine(EngineCalls):
         if (health := self.config.health) is not False:
             from fusee.admin.health.server import HealthServer
 
-            server = HealthServer(self._observer(wake_loop(asyncio.get_running_loop())).look)
+            server = HealthServer(
+                self._health_monitor(wake_loop(asyncio.get_running_loop())).read_vitals
+            )
             server.open(*split_address("127.0.0.1" if health is True else health, HEALTH_PORT))
             self._state.health_server = server
 
-    def _end_reports(self) -> None:
+    def _stop_health_reports(self) -> None:
         if self._state.health_server is not None:
             self._state.health_server.close()
         if self._state.systemd is not None:
@@ -361,14 +365,18 @@ class Engine(EngineCalls):
         definition = self._registered(workflow)
         check_id(workflow_id, what="workflow ID")
         check = definition.signature.check
-        if self._state.founding is not None and not self._state.founding.is_over:
+        if self._state.pending_open is not None and not self._state.pending_open.is_over:
             # Refuse at once what no format level accepts; the wait for the group may be long.
             try:
                 check(args, kwargs)
             except EncodeError:
                 call_at_level(INITIAL_LEVEL, check, args, kwargs)
-        life = self.life if self._state.founding is None else await self._state.founding.opened()
-        level = life.core.log.format_level  # Not known before the group exists.
+        runtime = (
+            self.life
+            if self._state.pending_open is None
+            else await self._state.pending_open.opened()
+        )
+        level = runtime.core.log.format_level  # Not known before the group exists.
         if level < NEWEST_LEVEL:
             payload = call_at_level(level, check, args, kwargs)
         else:
@@ -389,15 +397,15 @@ class Engine(EngineCalls):
         )
         codec = definition.signature.result_codec
         try:
-            began = await life.client.call(request)
+            began = await runtime.client.call(request)
         except (AlreadyRunning, AlreadyFinished) as error:
-            error.run = Run(life.client, workflow_id, error.run.ordinal, codec)
+            error.run = Run(runtime.client, workflow_id, error.run.ordinal, codec)
             raise
         except OutcomeUnknown as error:
             error.request_id = request_id
             raise
         return Run(
-            life.client,
+            runtime.client,
             workflow_id,
             began.ordinal,
             codec,
@@ -406,8 +414,8 @@ class Engine(EngineCalls):
         )
 
     def _client(self) -> Caller:
-        if self._state.founding is not None and not self._state.founding.is_over:
-            return self._state.founding
+        if self._state.pending_open is not None and not self._state.pending_open.is_over:
+            return self._state.pending_open
         return self.life.client
 
     def _registered(self, workflow: Workflow[Any, Any]) -> Workflow[Any, Any]:
@@ -425,13 +433,14 @@ class Engine(EngineCalls):
             )
         if found is not workflow and found.is_replaced_by(workflow):
             raise UnknownWorkflow(
-                f"{workflow.name}@{version} was defined anew since the engine was opened, which"
-                " would run the old code: close the engine, and open it with the new definition"
+                f"{workflow.name}@{version} was redefined after the engine was opened, and the"
+                " engine would run the old code; close the engine, and open it with the new"
+                " definition"
             )
         return found
 
 
-def _assemble(
+def _open_backend(
     path: str, cluster: Cluster | None, surroundings: Environment, opening: OpenParameters
 ) -> Assemble:
     if cluster is None:

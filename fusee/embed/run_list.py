@@ -28,17 +28,17 @@ class RunList:
     def __init__(
         self,
         client: Caller,
-        wanted: ListRequest,
+        request: ListRequest,
         limit: int | None,
     ) -> None:
         if limit is not None and (type(limit) is not int or limit < 1):
             raise ValueError(f"limit={limit!r}: a whole number of at least 1, or None for all runs")
         self._client = client
-        self._wanted = wanted
+        self._request = request
         self._left = limit
         self._rows: list[RunListRow] = []
         self._is_done = False
-        self.cursor: str | None = wanted.cursor
+        self.cursor: str | None = request.cursor
         """After the last row, pass this to `engine.runs` with the same query to continue the list.
         It is None if there are no more runs."""
 
@@ -47,14 +47,14 @@ class RunList:
 
     async def __anext__(self) -> RunListRow:
         if not self._rows and not self._is_done:
-            await self._read()
+            await self._fetch_page()
         if not self._rows:
             raise StopAsyncIteration
         return self._rows.pop()
 
-    async def _read(self) -> None:
+    async def _fetch_page(self) -> None:
         size = PAGE_RUNS if self._left is None else min(self._left, PAGE_RUNS)
-        page = Runs(self._wanted.query, size, self.cursor, self._wanted.keys)
+        page = Runs(self._request.query, size, self.cursor, self._request.keys)
         found = await self._client.call(page)
         self._rows = found.rows[::-1]
         self.cursor = found.cursor

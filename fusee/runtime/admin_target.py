@@ -30,35 +30,35 @@ LOGGER = logger("fusee.admin")
 class OwnerTarget:
     """Implements `admin.handler.AdminTarget`: all calls go through the engine's client."""
 
-    def __init__(self, life: Runtime) -> None:
-        self._life = life
+    def __init__(self, runtime: Runtime) -> None:
+        self._runtime = runtime
 
     def check_usable(self) -> None:
         """Raise `EngineStopped` once the engine takes no calls."""
-        self._life.check_usable()
+        self._runtime.check_usable()
 
     def info(self) -> OwnerInfo:
         """Return the owning process, its workflows, and its numbers of open and held runs."""
-        life = self._life
-        open_runs = life.core.table.open_runs()
+        runtime = self._runtime
+        open_runs = runtime.core.table.open_runs()
         return OwnerInfo(
             pid=os.getpid(),
             version=__version__,
-            workflows=sorted(f"{w.name}@{w.version}" for w in life.registry),
-            open_runs=life.core.table.open_count,
+            workflows=sorted(f"{w.name}@{w.version}" for w in runtime.registry),
+            open_runs=runtime.core.table.open_count,
             held_runs=sum(run.held is not None for run in open_runs),
         )
 
     @property
     def format_level(self) -> int:
         """See `Caller.format_level`."""
-        return self._life.client.format_level
+        return self._runtime.client.format_level
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, Start):
             request = cast("Request[R]", self._checked_start(request))
-        return await self._life.client.call(request)
+        return await self._runtime.client.call(request)
 
     async def answer(self, body: bytes) -> bytes:
         """Answer an encoded request that has come over the network."""
@@ -71,7 +71,7 @@ class OwnerTarget:
     def _checked_start(self, request: Start) -> Start:
         """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
-        registry = self._life.registry
+        registry = self._runtime.registry
         newest = registry.newest(request.workflow)
         workflow = registry.find(request.workflow, request.version) if request.version else newest
         if workflow is None:
@@ -89,21 +89,21 @@ class OwnerTarget:
         )
 
 
-def serve(life: Runtime, directory: Path) -> AdminServer | None:
+def serve(runtime: Runtime, directory: Path) -> AdminServer | None:
     """Listen at the directory's socket. A failure is logged, and the engine opens without it."""
     # Imported here because an engine in memory has no socket.
     from fusee.admin.socket.address import SOCKET_FILE
     from fusee.admin.socket.server import AdminServer
 
-    server = AdminServer(directory, OwnerTarget(life))
+    server = AdminServer(directory, OwnerTarget(runtime))
     try:
         server.open()
     except (OSError, NotImplementedError) as error:
         server.shut()
         LOGGER.warning(
             "%s: the fusee command cannot reach this engine (%s); its workflows run all the same."
-            " Use a directory with a shorter path on a file system that has sockets, move away"
-            " what has that name, and open the engine again.",
+            " Use a directory with a shorter path on a file system that supports sockets, or"
+            " remove the file of that name, and open the engine again.",
             directory / SOCKET_FILE,
             error,
         )

@@ -68,12 +68,11 @@ class Cluster:
         key_file: str | os.PathLike[str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
     ) -> None:
-        """Raises ValueError for what cannot be a group."""
         for label in (name, *replicas):
             if not LABEL.fullmatch(label):
                 raise ValueError(
-                    f"{label!r}: names of clusters and replicas are of lower case letters, digits"
-                    " and inner hyphens, at most 63"
+                    f"{label!r}: names of clusters and replicas consist of at most 63 lower case"
+                    " letters, digits and inner hyphens"
                 )
         if me not in replicas:
             raise ValueError(f"Cluster({me!r}, ...): this replica is not among {list(replicas)}")
@@ -81,7 +80,7 @@ class Cluster:
             raise ValueError(f"a group has one, three or five replicas, not {len(replicas)}")
         addresses = {replica: split_address(text) for replica, text in replicas.items()}
         if len(set(addresses.values())) != len(addresses):
-            raise ValueError("two replicas have one address")
+            raise ValueError("two replicas have one address; give each its own host and port")
         self.me = me
         self.name = name
         self.replicas = {replica: plain_address(text) for replica, text in replicas.items()}

@@ -59,13 +59,15 @@ class ClusterConfig:
     )
     cert_file: StrPath | None = _setting(types.PATH, "This replica's certificate (PEM).", None)
     key_file: StrPath | None = _setting(types.PATH, "The certificate's private key (PEM).", None)
-    ca_file: StrPath | None = _setting(types.PATH, "The cluster's authority (PEM).", None)
+    ca_file: StrPath | None = _setting(
+        types.PATH, "The cluster's certificate authority (PEM).", None
+    )
     plain: bool = _setting(types.BOOLEAN, "Talk to other machines without TLS.", False)
     silence_timeout: Duration = _setting(
         types.duration(), "How long backups wait for a silent primary before they replace it.", "1s"
     )
     max_silence_timeout: Duration | None = _setting(
-        types.duration(), "How far back-off may lengthen that; by default to 60 s.", None
+        types.duration(), "The limit for back-off of silence_timeout; by default 60 s.", None
     )
 
     def tls_files(self) -> tuple[Path, Path, Path] | None:
@@ -120,7 +122,7 @@ class EngineConfig:
     )
     on_stop: OnStop = _setting(
         types.choice("raise", "exit"),
-        "What follows when the engine stops: calls raise, or the process exits with code 70.",
+        "What happens when the engine stops: calls raise, or the process exits with code 70.",
         "raise",
     )
     systemd_notify: bool = _setting(
@@ -155,7 +157,9 @@ class EngineConfig:
         None,
     )
     memory_bytes: int = _setting(
-        types.size(1), "Above this estimate, runs that wait leave memory.", MEMORY_BYTES
+        types.size(1),
+        "Waiting runs leave memory when the estimated size of all runs exceeds this.",
+        MEMORY_BYTES,
     )
     journal_operations: int = _setting(
         types.whole_number(OPERATIONS_MAX_MIN),

@@ -33,18 +33,18 @@ class HealthMonitor:
     def __init__(
         self,
         opening: OpenParameters,
-        life: Callable[[], Runtime | None],
+        runtime: Callable[[], Runtime | None],
         clock: Clock,
         wake: Wake | None,
     ) -> None:
         """`wake` reaches the application's loop; pass None if the monitor runs on that loop."""
         self._opening = opening
-        self._life = life
+        self._runtime = runtime
         self._clock = clock
-        self._pulse = LoopProbe(wake, clock) if wake is not None else None
-        self._trail = ApplyLagTracker()
+        self._probe = LoopProbe(wake, clock) if wake is not None else None
+        self._apply_lag = ApplyLagTracker()
 
-    def look(self) -> Vitals:
+    def read_vitals(self) -> Vitals:
         """Return the engine's current vitals."""
         opening = self._opening
         cluster, tls = opening.cluster, opening.tls
@@ -55,19 +55,19 @@ class HealthMonitor:
             group_id=opening.group_id.hex(),
             certificate=None if tls is None else _certificate_of(tls),
             stopped=opening.failure,
-            loop_silent_ms=self._pulse.feel() if self._pulse is not None else 0.0,
+            loop_silent_ms=self._probe.poll() if self._probe is not None else 0.0,
         )
-        life = self._life()
-        if life is None or not life.was_opened:
+        runtime = self._runtime()
+        if runtime is None or not runtime.was_opened:
             return vitals
-        backend, controller = life.assembly, life.member
+        backend, controller = runtime.assembly, runtime.member
         status = backend.status()
         return replace(
             vitals,
-            stage=Stage.CLOSING if life.core.closing else Stage.OPEN,
-            stopped=_why_stopped(life, status),
+            stage=Stage.CLOSING if runtime.core.closing else Stage.OPEN,
+            stopped=_why_stopped(runtime, status),
             status=status,
-            measurements=life.measurements,
+            measurements=runtime.measurements,
             leads=controller.leads,
             has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),
             lag_ms=0.0 if status is None else self._lag_ms(status, controller),
@@ -77,17 +77,17 @@ class HealthMonitor:
         committed_op = status.commit_op if status.is_leading else status.told_op
         # A primary has produced every committed batch, so it is never behind.
         taken_op = status.commit_op if controller.leads else controller.folded_op
-        return self._trail.look(taken_op, committed_op, self._clock.monotonic_ns())
+        return self._apply_lag.look(taken_op, committed_op, self._clock.monotonic_ns())
 
 
 def _certificate_of(tls: Tls) -> Certificate:
     return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected)
 
 
-def _why_stopped(life: Runtime, status: NodeStatus | None) -> str:
+def _why_stopped(runtime: Runtime, status: NodeStatus | None) -> str:
     """Also ask the node, because the loop on which the engine learns of a stop may be hanging."""
-    if life.stopped is not None:
-        return repr(life.stopped)
-    if status is None or status.condition is not Condition.STOPPED or life.core.closing:
+    if runtime.stopped is not None:
+        return repr(runtime.stopped)
+    if status is None or status.condition is not Condition.STOPPED or runtime.core.closing:
         return ""
     return status.stopped

@@ -197,11 +197,11 @@ class Runtime:
             backend.node,
             steps_in_flight=self.runner.in_flight,
             yield_gil=backend.yield_gil,
-            gathering=None if backend.node.is_instant else FlushCoalescer(surroundings.clock),
+            coalescer=None if backend.node.is_instant else FlushCoalescer(surroundings.clock),
             seal_delay_s=backend.seal_delay_s,
             clock_look_s=surroundings.clock_look_s,
             turns_max=surroundings.turns_max,
-            on_turned=self._turned,
+            after_iteration=self._after_iteration,
         )
         self.core.wake = self.pump.wake
         self.housekeeping = TickScheduler(
@@ -213,14 +213,14 @@ class Runtime:
         """Refuse new runs while the disk is nearly full."""
         self.core.storage_full = is_low
 
-    def _turned(self) -> None:
+    def _after_iteration(self) -> None:
         """After each iteration: schedule the next tick, and resume work that waited for room."""
         self.member.after_iteration()
         self.housekeeping.note_activity()
         if self.runner.has_waiting:
             self.runner.start_waiting()
         if self.here.waiting_for_room:
-            self.here.room_again()
+            self.here.wake_if_room()
 
     def _tick_services(self) -> None:
         for service in self.services:

@@ -44,13 +44,13 @@ class MetricsService(Service):
 
     _timer: asyncio.TimerHandle
 
-    def __init__(self, life: Runtime) -> None:
-        self._life = life
-        self._measurements = Measurements(name for name, _ in life.registry.code)
+    def __init__(self, runtime: Runtime) -> None:
+        self._runtime = runtime
+        self._measurements = Measurements(name for name, _ in runtime.registry.code)
         self._meter = Meter(
-            self._measurements, life.core.gate, life.surroundings.clock.monotonic_ns
+            self._measurements, runtime.core.gate, runtime.surroundings.clock.monotonic_ns
         )
-        self._sampled_op = life.core.log.committed_op
+        self._sampled_op = runtime.core.log.committed_op
         self._disk_due_s = self._held_due_s = 0.0
         self._is_reading_disk = False
         self._held_task: asyncio.Task[None] | None = None
@@ -58,17 +58,17 @@ class MetricsService(Service):
         """The reign, the number of holds and the commit when held runs were last counted."""
 
     def start(self) -> None:
-        life = self._life
-        life.core.meter = life.runner.meter = self._meter
-        life.assembly.measure(self._measurements)
-        if life.assembly.device is not None:
-            self._measurements.calibrated_write_s = life.assembly.device.flush_ns / 1e9
-        life.measurements = self._measurements
+        runtime = self._runtime
+        runtime.core.meter = runtime.runner.meter = self._meter
+        runtime.assembly.measure(self._measurements)
+        if runtime.assembly.device is not None:
+            self._measurements.calibrated_write_s = runtime.assembly.device.flush_ns / 1e9
+        runtime.measurements = self._measurements
         self._set_timer()
 
     def tick(self) -> None:
         """Count what has committed, and read the gauges."""
-        core, measurements = self._life.core, self._measurements
+        core, measurements = self._runtime.core, self._measurements
         self._meter.count_committed()
         measurements.applied_op = core.table.index.applied_op
         if core.gate.shut:  # Only the primary knows these (MX-2).
@@ -90,7 +90,7 @@ class MetricsService(Service):
 
     def _sample_batch(self) -> None:
         """Measure the newest committed batch, which the node still has in memory."""
-        node = self._life.assembly.node
+        node = self._runtime.assembly.node
         if node.committed_op == self._sampled_op or not node.batches_written:
             return
         self._sampled_op = node.committed_op
@@ -103,24 +103,26 @@ class MetricsService(Service):
     # ------------------------------------------------------------ the timer
 
     def _set_timer(self) -> None:
-        loop = self._life.loop
+        loop = self._runtime.loop
         self._timer = loop.call_later(TIMER_S, self._on_timer, loop.time() + TIMER_S)
 
     def _on_timer(self, due_s: float) -> None:
-        life = self._life
-        now_s = life.loop.time()
+        runtime = self._runtime
+        now_s = runtime.loop.time()
         self._measurements.loop_lag.observe(max(0.0, now_s - due_s))
         self._set_timer()
         self.tick()
-        if life.core.closing:
+        if runtime.core.closing:
             return
         if now_s >= self._held_due_s and self._held_task is None and self._may_held_differ():
-            self._held_task = life.loop.create_task(self._update_held(), name="fusee-held-runs")
-        directory = life.assembly.directory
+            self._held_task = runtime.loop.create_task(self._update_held(), name="fusee-held-runs")
+        directory = runtime.assembly.directory
         if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
             try:
-                life.surroundings.run_aside(partial(self._read_disk, directory.path), "fusee-usage")
+                runtime.surroundings.run_aside(
+                    partial(self._read_disk, directory.path), "fusee-usage"
+                )
             except RuntimeError:  # The system cannot start a thread now.
                 self._is_reading_disk = False
 
@@ -140,8 +142,8 @@ class MetricsService(Service):
 
     def _may_held_differ(self) -> bool:
         """A primary without held runs counts them once, and then only after it holds a run."""
-        log, held = self._life.core.log, self._measurements.held_runs
-        if self._life.core.gate.shut:
+        log, held = self._runtime.core.log, self._measurements.held_runs
+        if self._runtime.core.gate.shut:
             return False
         if held is None or self._held_counted_at is None:
             return True
@@ -151,7 +153,7 @@ class MetricsService(Service):
         return bool(held) and committed_op != log.committed_op
 
     async def _update_held(self) -> None:
-        core, loop = self._life.core, self._life.loop
+        core, loop = self._runtime.core, self._runtime.loop
         began_s, reign = loop.time(), core.log.reign
         counted_at = reign, self._meter.hold_count, core.log.committed_op
         try:
@@ -168,16 +170,16 @@ class MetricsService(Service):
 
     async def _count_held(self) -> dict[tuple[str, str], int]:
         """Count by workflow and reason. Only the run store knows the parked runs without code."""
-        life, label_of = self._life, self._measurements.label_of
+        runtime, label_of = self._runtime, self._measurements.label_of
         held: Counter[tuple[str, str]] = Counter()
-        if life.filing is not None:
-            without_code = await life.filing.finding.count(_WITHOUT_CODE)
+        if runtime.filing is not None:
+            without_code = await runtime.filing.finding.count(_WITHOUT_CODE)
             for workflow, count in without_code.groups.items():
                 held[label_of(workflow or ""), NO_CODE] += count
         in_memory = Counter(
             # The reason "hold_on:KeyError" names a class, which is no bounded label.
             (label_of(run.facts().workflow), run.held.reason.partition(":")[0])
-            for run in life.core.table.open_runs()
+            for run in runtime.core.table.open_runs()
             if run.held is not None
         )
         # The store has the no-code runs in memory too, but only once their start has committed.

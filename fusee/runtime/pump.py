@@ -4,7 +4,7 @@
 
 The flush comes after every ready turn, so one write carries all the turns of a round. If the write
 completes inline and its steps return at once, the pump goes on with another round instead of
-passing through the event loop, until the turns of the iteration are used up (SP-1). The pump runs
+returning to the event loop, until the turns of the iteration are used up (SP-1). The pump runs
 only when there is something to do: `wake` schedules it once.
 """
 
@@ -50,7 +50,7 @@ class FlushCoalescer:
         self.turns = 0
         """How many turns wait for the next flush."""
 
-    def goes_on(self, turns: int, turns_ahead: int) -> bool:
+    def should_defer(self, turns: int, turns_ahead: int) -> bool:
         """Return whether to skip this flush, after `turns` turns and with `turns_ahead` ready.
 
         More than twice as many turns must be ready as are waiting for the flush. They keep the
@@ -75,11 +75,11 @@ class Pump:
         *,
         steps_in_flight: Sized,
         yield_gil: Callable[[], None] | None,
-        gathering: FlushCoalescer | None,
+        coalescer: FlushCoalescer | None,
         seal_delay_s: float,
         clock_look_s: float,
         turns_max: int,
-        on_turned: Callable[[], None],
+        after_iteration: Callable[[], None],
     ) -> None:
         """`steps_in_flight` holds the step functions that have started and not returned."""
         self.iterations = 0
@@ -90,12 +90,12 @@ class Pump:
         self._node = node
         self._steps_in_flight = steps_in_flight
         self._yield_gil = yield_gil
-        self._gathering = gathering
+        self._coalescer = coalescer
         self._seal_delay_s = seal_delay_s
         self._clock_look_s = clock_look_s
         self.turns_max = turns_max
         """How many turns the next iteration may take."""
-        self._on_turned = on_turned
+        self._after_iteration = after_iteration
         self._scheduled = False
         self._closed = False
         self._timer: asyncio.TimerHandle | None = None
@@ -104,8 +104,7 @@ class Pump:
         self._sealed_at_batch = 0
 
     def wake(self) -> None:
-        """Schedule an iteration, unless one is scheduled. Call it only on the application's loop.
-        """
+        """Schedule an iteration, unless one is scheduled. Not thread-safe."""
         if not self._scheduled and not self._closed:
             self._scheduled = self._core.is_awake = True
             self._loop.call_soon(self._run)
@@ -158,7 +157,7 @@ class Pump:
                 raise
 
     def _iterate(self) -> None:
-        core, node, gathering = self._core, self._node, self._gathering
+        core, node, coalescer = self._core, self._node, self._coalescer
         scheduler = self._scheduler
         ready, timers, due = core.ready, core.timers, scheduler.parking.due
         turns_left = self.turns_max
@@ -177,17 +176,23 @@ class Pump:
                     start_attempt(core.starting.popleft())
                 if ready and turns_left > 0:
                     continue  # The results of read-only steps may share this flush.
-            if gathering and (ready or gathering.turns) and self._gathers(gathering, turns_left):
+            if (
+                coalescer
+                and (ready or coalescer.turns)
+                and self._should_defer_flush(coalescer, turns_left)
+            ):
                 break
             flushed = node.flush()
             if node.is_instant:
-                goes_on = turns_left > 0 and (flushed or bool(ready))
+                has_next_round = turns_left > 0 and (flushed or bool(ready))
             else:
                 # Only whole rounds, and only while no caller and no step waits for the loop.
                 turns_left -= WRITE_TURNS
                 is_awaited = core.has_answered or self._steps_in_flight
-                goes_on = flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
-            if not goes_on or core.draining:
+                has_next_round = (
+                    flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
+                )
+            if not has_next_round or core.draining:
                 break
         core.is_awake = self._scheduled = False
         if timers.live:
@@ -196,13 +201,13 @@ class Pump:
             self.wake()
         elif self._seal is None and not node.is_instant and node.needs_seal:
             self._arm_seal(self._seal_delay_s)
-        self._on_turned()
+        self._after_iteration()
 
-    def _gathers(self, gathering: FlushCoalescer, turns_left: int) -> bool:
+    def _should_defer_flush(self, coalescer: FlushCoalescer, turns_left: int) -> bool:
         """Return whether to leave this round's groups to the next flush (GN-11)."""
         can_turn = not (self._core.draining or self._node.is_full)
         turns_ahead = len(self._core.ready) if can_turn else 0
-        return gathering.goes_on(self.turns_max - turns_left, turns_ahead)
+        return coalescer.should_defer(self.turns_max - turns_left, turns_ahead)
 
     # ------------------------------------------------------------ timers
 
@@ -216,10 +221,10 @@ class Pump:
         # Due times are wall-clock times, so wake up regularly in case the clock is set.
         delay_s = (due_us - self._core.log.now_us()) / 1e6
         self._timer = self._loop.call_later(
-            min(max(delay_s, 0.0), self._clock_look_s), self._timer_rang
+            min(max(delay_s, 0.0), self._clock_look_s), self._on_timer
         )
 
-    def _timer_rang(self) -> None:
+    def _on_timer(self) -> None:
         self._timer = None
         self.wake()
 

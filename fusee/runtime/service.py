@@ -14,8 +14,7 @@ class Service:
         """Begin. If this raises, the engine does not open, and `close` is not called."""
 
     def tick(self) -> None:
-        """Do background work. Called about every 50 ms while the engine is active; never if idle.
-        """
+        """Do background work. Called about every 50 ms, but never while the engine is idle."""
 
     def close(self) -> None:
         """Release everything, within a bounded time and without raising."""

@@ -26,26 +26,26 @@ if TYPE_CHECKING:
     from fusee.runtime.lifecycle import Runtime
 
 
-def services_of(life: Runtime) -> list[Service]:
+def services_of(runtime: Runtime) -> list[Service]:
     """Return the services of an engine whose core is wired, in the order in which they start."""
-    backend, config = life.assembly, life.config
-    services = [WorkerProcessService(life.runner), *backend.create_services(life)]
+    backend, config = runtime.assembly, runtime.config
+    services = [WorkerProcessService(runtime.runner), *backend.create_services(runtime)]
     if config.blocked_after is not None:
-        services.append(WatchdogService(life, seconds(config.blocked_after)))
-    if backend.directory is not None and life.has_admin:
-        services.append(AdminSocketService(life, backend.directory.path))
-    if life.wants_metrics:
-        services.append(metrics_service(life))
+        services.append(WatchdogService(runtime, seconds(config.blocked_after)))
+    if backend.directory is not None and runtime.has_admin:
+        services.append(AdminSocketService(runtime, backend.directory.path))
+    if runtime.wants_metrics:
+        services.append(metrics_service(runtime))
     if config.telemetry and has_provider():
-        services.append(TelemetryService(life))
+        services.append(TelemetryService(runtime))
     return services
 
 
-def metrics_service(life: Runtime) -> Service:
+def metrics_service(runtime: Runtime) -> Service:
     """Return the service that measures an engine. Most engines never import it."""
     from fusee.runtime.metrics_service import MetricsService
 
-    return MetricsService(life)
+    return MetricsService(runtime)
 
 
 class WorkerProcessService(Service):
@@ -69,14 +69,14 @@ class WatchdogService(Service):
 
     _watchdog: Watchdog
 
-    def __init__(self, life: Runtime, blocked_after_s: float) -> None:
-        self._life = life
+    def __init__(self, runtime: Runtime, blocked_after_s: float) -> None:
+        self._runtime = runtime
         self._blocked_after_s = blocked_after_s
 
     def start(self) -> None:
-        life = self._life
+        runtime = self._runtime
         self._watchdog = Watchdog(
-            life.core.watch, life.surroundings, self._blocked_after_s, life.wake_loop
+            runtime.core.watch, runtime.surroundings, self._blocked_after_s, runtime.wake_loop
         )
 
     def close(self) -> None:
@@ -86,13 +86,13 @@ class WatchdogService(Service):
 class AdminSocketService(Service):
     """Answers the `fusee` command at `owner.sock`."""
 
-    def __init__(self, life: Runtime, directory: Path) -> None:
-        self._life = life
+    def __init__(self, runtime: Runtime, directory: Path) -> None:
+        self._runtime = runtime
         self._directory = directory
         self._server: AdminServer | None = None
 
     def start(self) -> None:
-        self._server = serve(self._life, self._directory)
+        self._server = serve(self._runtime, self._directory)
 
     def close(self) -> None:
         """Remove the socket before the lock is released, when the next owner may create its own."""
@@ -107,22 +107,22 @@ class AdminSocketService(Service):
 class TelemetryService(Service):
     """Reports calls, step attempts and runs to the application's OpenTelemetry provider."""
 
-    def __init__(self, life: Runtime) -> None:
+    def __init__(self, runtime: Runtime) -> None:
         # Imported here: these modules need OpenTelemetry, which is an extra.
         from fusee.telemetry.calls import TracingCaller
         from fusee.telemetry.runs import RunTelemetry
 
-        self._life = life
-        self._caller = TracingCaller(life.client)
-        self._runs = RunTelemetry(life.core.gate)
+        self._runtime = runtime
+        self._caller = TracingCaller(runtime.client)
+        self._runs = RunTelemetry(runtime.core.gate)
 
     def start(self) -> None:
-        self._life.client = self._caller
-        self._life.core.on_append = self._runs.on_append
-        self._life.runner.prepare_context = self._prepare_context
+        self._runtime.client = self._caller
+        self._runtime.core.on_append = self._runs.on_append
+        self._runtime.runner.prepare_context = self._prepare_context
 
     def tick(self) -> None:
-        if self._life.core.gate.shut:
+        if self._runtime.core.gate.shut:
             self._runs.drop_attempts()
 
     def _prepare_context(self, attempt: Attempt) -> None:

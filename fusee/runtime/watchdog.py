@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 LOOKS = 4
 """How many samples are taken within `blocked_after`."""
-PLACES_TOLD_MAX = 100
+REPORTED_SITES_MAX = 100
 """How many different source lines are reported. Each is reported once."""
-MOVE_IT = "nothing else in this process runs meanwhile: move what takes long into ctx.step(...)"
-LET_IT_RUN = (
-    "no run goes on meanwhile: make a step that blocks a plain `def`, which has a thread of its"
-    " own; elsewhere `await asyncio.to_thread(...)`"
+TURN_ADVICE = "nothing else in this process runs meanwhile: move what takes long into ctx.step(...)"
+LOOP_ADVICE = (
+    "no run can continue meanwhile: make a step that blocks a plain `def`, which runs in a"
+    " thread; elsewhere, use `await asyncio.to_thread(...)`"
 )
 
 
@@ -43,7 +43,7 @@ class LoopProbe:
         self._clock = clock
         self._asked_ns: int | None = None
 
-    def feel(self) -> float:
+    def poll(self) -> float:
         """Return for how many ms the last probe has gone unanswered; if it was answered, probe
         again."""
         now_ns, asked_ns = self._clock.monotonic_ns(), self._asked_ns
@@ -72,25 +72,25 @@ class Watchdog:
         self._blocked_after_ns = round(blocked_after_s * 1e9)
         self._owner = threading.get_ident()
         self._warned = -1
-        self._pulse = LoopProbe(wake, surroundings.clock)
-        self._silent_looks = 0
-        self._places_told: set[str] = set()
-        self._looking = surroundings.look_aside(
-            self.look, blocked_after_s / LOOKS, "fusee-watchdog"
+        self._probe = LoopProbe(wake, surroundings.clock)
+        self._silent_samples = 0
+        self._reported_sites: set[str] = set()
+        self._sampler = surroundings.look_aside(
+            self.sample, blocked_after_s / LOOKS, "fusee-watchdog"
         )
 
     def close(self) -> None:
         """Stop the watchdog's thread."""
-        self._looking.close()
+        self._sampler.close()
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Take one sample. Runs in the watchdog's thread."""
         watch = self._watch
         seen = watch.sample(self._monotonic_ns())
         if seen is None:
-            self._look_at_loop()
+            self._check_loop()
             return
-        self._silent_looks = 0
+        self._silent_samples = 0
         if seen[1] < self._blocked_after_ns or watch.number == self._warned:
             return
         run, took_ns = seen
@@ -103,23 +103,27 @@ class Watchdog:
         watch.blocked.append((run, where))
         LOGGER.warning("%s", _text(run, took_ns / 1e9, where, stack))
 
-    def _look_at_loop(self) -> None:
+    def _check_loop(self) -> None:
         """Warn if code other than a workflow's turn is blocking the loop."""
-        silent_ms = self._pulse.feel()
+        silent_ms = self._probe.poll()
         # Count samples as well as time: after a process was suspended, its loop had no chance to
         # answer.
-        self._silent_looks = self._silent_looks + 1 if silent_ms else 0
-        if self._silent_looks < LOOKS or silent_ms * 1e6 < self._blocked_after_ns:
+        self._silent_samples = self._silent_samples + 1 if silent_ms else 0
+        if self._silent_samples < LOOKS or silent_ms * 1e6 < self._blocked_after_ns:
             return
         where, stack = callback_site(sys._current_frames().get(self._owner))
-        if not where or where in self._places_told or len(self._places_told) >= PLACES_TOLD_MAX:
+        if (
+            not where
+            or where in self._reported_sites
+            or len(self._reported_sites) >= REPORTED_SITES_MAX
+        ):
             return
-        self._places_told.add(where)
+        self._reported_sites.add(where)
         LOGGER.warning(
             "the event loop has been blocked for %.1f s at %s; %s\n%s",
             silent_ms / 1e3,
             where,
-            LET_IT_RUN,
+            LOOP_ADVICE,
             stack.rstrip(),
         )
 
@@ -127,5 +131,5 @@ class Watchdog:
 def _text(run: RunState, took_s: float, where: str, stack: str) -> str:
     at = f" at {where}" if where else ""
     return (
-        f"run {run.key} has blocked the event loop for {took_s:.1f} s{at}; {MOVE_IT}\n{stack}"
+        f"run {run.key} has blocked the event loop for {took_s:.1f} s{at}; {TURN_ADVICE}\n{stack}"
     ).rstrip()

@@ -46,7 +46,7 @@ async def test_when_those_who_try_do_not_come_back_all_follow(loop: LoopAhead):
 async def test_a_change_during_a_try_is_not_waited_for():
     standby = RetryQueue(asyncio.get_running_loop())
     before = standby.changes
-    standby.change()
+    standby.retry_all()
     async with asyncio.timeout(0):
         await standby.wait(before, None)
 

@@ -63,7 +63,7 @@ def measured(engine: Engine) -> Engine:
 def scraped(engine: Engine) -> Scrape:
     """Scrape without waiting for the next tick."""
     engine.life.services[-1].tick()
-    return scrape(engine._observer().look())
+    return scrape(engine._health_monitor().read_vitals())
 
 
 async def until(engine: Engine, value: float | None, name: str, **labels: str) -> Scrape:
@@ -193,7 +193,7 @@ async def test_closing_waits_for_a_count_of_held_runs_that_is_under_way(tmp_path
 def test_a_busy_engine_counts_every_step_and_times_few(tmp_path):
     async def work(engine):
         await measured(engine).run(count_up, "chain", 1_000)
-        return scraped(engine), page_of("status.json", "", engine._observer().look())
+        return scraped(engine), page_of("status.json", "", engine._health_monitor().read_vitals())
 
     found, status = run_in_virtual_time(work, tmp_path, count_up)
 

@@ -17,10 +17,10 @@ iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0,
 @given(st.lists(iterations))
 def test_groups_wait_only_for_turns_that_are_ready_and_not_for_long(each):
     times = Times()
-    gathering, flushed_ns = FlushCoalescer(times), times.now_ns
+    coalescer, flushed_ns = FlushCoalescer(times), times.now_ns
     for turns, turns_ahead, took_ns in each:
         times.now_ns += took_ns
-        if gathering.goes_on(turns, turns_ahead):
+        if coalescer.should_defer(turns, turns_ahead):
             assert turns_ahead > 2 * turns
             assert times.now_ns - flushed_ns < GATHER_NS
         else:
@@ -28,9 +28,9 @@ def test_groups_wait_only_for_turns_that_are_ready_and_not_for_long(each):
 
 
 def test_a_queue_that_never_gets_shorter_is_flushed_though_no_time_passes():
-    gathering = FlushCoalescer(Times())
+    coalescer = FlushCoalescer(Times())
 
-    assert [gathering.goes_on(64, 400) for _ in range(8)] == [True, True, True, False] * 2
+    assert [coalescer.should_defer(64, 400) for _ in range(8)] == [True, True, True, False] * 2
 
 
 def test_the_turns_of_many_runs_share_fewer_units_than_they_take_iterations():

@@ -72,7 +72,7 @@ async def stored(engine: Engine) -> None:
     """Wait until the run store has everything, and memory has let go of what has finished."""
     life = engine.life
     assert life.filing is not None
-    life.filing.look()
+    life.filing.tick()
     applied = asyncio.get_running_loop().create_future()
     life.filing.store.when_applied(life.assembly.node.committed_op, applied.set_result)
     assert await applied is None

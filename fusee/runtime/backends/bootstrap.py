@@ -35,8 +35,10 @@ class PendingOpen:
     A run handle that was created in the meantime stays valid afterwards.
     """
 
-    def __init__(self, life: Runtime, opening: OpenParameters, *, call_s: float = CALL_S) -> None:
-        self._life = life
+    def __init__(
+        self, runtime: Runtime, opening: OpenParameters, *, call_s: float = CALL_S
+    ) -> None:
+        self._runtime = runtime
         self._call_s = call_s
         self._opening = opening
         self._task: asyncio.Task[None]
@@ -44,7 +46,7 @@ class PendingOpen:
     @property
     def is_over(self) -> bool:
         """Whether the engine has opened."""
-        return self._life.was_opened
+        return self._runtime.was_opened
 
     async def begin(self, *, is_ready: bool = False) -> None:
         """Return once the engine is open, or once its replica listens and waits for a group.
@@ -55,16 +57,16 @@ class PendingOpen:
         loop = asyncio.get_running_loop()
         blank = loop.create_future()
         self._opening.on_blank = lambda: blank.set_result(None)
-        self._task = loop.create_task(self._life.open(), name="fusee-opening")
+        self._task = loop.create_task(self._runtime.open(), name="fusee-opening")
         awaited = (self._task,) if is_ready else (self._task, blank)
         try:
             await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
         except BaseException:
             await self.end()
-            await self._life.close(0)  # It may have been opened at the same moment.
+            await self._runtime.close(0)  # It may have been opened at the same moment.
             raise
         if not self._task.done():
-            self._task.add_done_callback(self._ended)
+            self._task.add_done_callback(self._on_done)
             return
         self._task.result()
         if is_ready:
@@ -75,10 +77,10 @@ class PendingOpen:
         try:
             while True:
                 with suppress(NoQuorum):
-                    await self._life.client.call(Runs(limit=1))
+                    await self._runtime.client.call(Runs(limit=1))
                     return
         except BaseException:
-            await self._life.close(0)
+            await self._runtime.close(0)
             raise
 
     async def end(self) -> None:
@@ -96,30 +98,31 @@ class PendingOpen:
             await asyncio.wait((self._task,), timeout=self._call_s)
         if not self._task.done():
             raise NotInitialised(
-                f"this replica has belonged to no group for {self._call_s:g} s. Found one with it:"
-                " fusee cluster init, or let it join one: fusee cluster grow, or fusee cluster"
-                " replace if it has lost its disk. See: fusee cluster status"
+                f"this replica belongs to no group, and the call has waited {self._call_s:g} s for"
+                " one. To create a new group, run `fusee cluster init`. To join an existing one,"
+                " run `fusee cluster grow`, or `fusee cluster replace` if this replica has lost"
+                " its disk. See also `fusee cluster status`"
             )
         if self._task.cancelled():
             raise EngineStopped("the engine is closed")
         error = self._task.exception()
         if error is not None:
             raise EngineStopped(f"the engine could not be opened: {error}", error) from error
-        return self._life
+        return self._runtime
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_done(self, task: asyncio.Task[None]) -> None:
         """Report an error from opening in the background, where no caller awaits it."""
         error = None if task.cancelled() else task.exception()
         if error is not None:
             self._opening.failure = repr(error)
-            self._life.fail(error)
+            self._runtime.fail(error)
 
-    # ------------------------------------------------------------ calls of handles
+    # ------------------------------------------------------------ calls
 
     @property
     def format_level(self) -> int:
         """See `Caller.format_level`."""
-        return self._life.client.format_level if self.is_over else INITIAL_LEVEL
+        return self._runtime.client.format_level if self.is_over else INITIAL_LEVEL
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request once the engine is open. That wait counts towards its timeout."""
@@ -127,5 +130,5 @@ class PendingOpen:
             begun_s = time.monotonic()
             await within(self.opened(), request.timeout_s, request.workflow_id)
             left_s = max(0.0, request.timeout_s - (time.monotonic() - begun_s))
-            return cast("R", await self._life.client.call(replace(request, timeout_s=left_s)))
+            return cast("R", await self._runtime.client.call(replace(request, timeout_s=left_s)))
         return await (await self.opened()).client.call(cast("Request[R]", request))

@@ -39,27 +39,27 @@ class Handover:
 
     def __init__(
         self,
-        here: LocalDispatcher,
+        local: LocalDispatcher,
         roles: Roles,
         log: GroupCommitLog,
         runner: StepRunner,
         loop: asyncio.AbstractEventLoop,
         clock: Clock,
     ) -> None:
-        self._here = here
+        self._local = local
         self._roles = roles
         self._log = log
         self._runner = runner
         self._loop = loop
         self._clock = clock
-        self._going: asyncio.Task[tuple[InterruptedStep, ...]] | None = None
+        self._task: asyncio.Task[tuple[InterruptedStep, ...]] | None = None
         self._until_s = 0.0
         """The loop time at which the grace period ends."""
         self._grace: asyncio.Timeout | None = None
         """The timeout of the grace period, while that lasts."""
         self._begun = loop.create_future()
 
-    def asked(
+    def request_handover(
         self,
         slot: int | None,
         grace_s: float,
@@ -72,8 +72,8 @@ class Handover:
         if not self._roles.leads:
             answer(())
             return
-        going = self._begin(slot, grace_s)
-        going.add_done_callback(lambda _: answer(() if going.cancelled() else going.result()))
+        task = self._begin(slot, grace_s)
+        task.add_done_callback(lambda _: answer(() if task.cancelled() else task.result()))
 
     async def leave(self, grace_s: float) -> None:
         """Hand over to the most up-to-date replica before this one closes, in a bounded time.
@@ -82,10 +82,10 @@ class Handover:
         """
         if not (self._roles.leads and self._has_others()):
             return
-        going = self._begin(None, grace_s)
-        await asyncio.wait((going,))
-        if not going.cancelled():
-            going.result()
+        task = self._begin(None, grace_s)
+        await asyncio.wait((task,))
+        if not task.cancelled():
+            task.result()
             await asyncio.wait((self._begun,), timeout=BEGIN_S)
 
     def _has_others(self) -> bool:
@@ -93,8 +93,8 @@ class Handover:
 
     def stop(self) -> None:
         """Cancel the handover that is in progress."""
-        if self._going is not None:
-            self._going.cancel()
+        if self._task is not None:
+            self._task.cancel()
 
     def _begin(self, slot: int | None, grace_s: float) -> asyncio.Task[tuple[InterruptedStep, ...]]:
         """Begin a handover, or join the one that is in progress in this reign.
@@ -103,17 +103,17 @@ class Handover:
         that has to exit.
         """
         until_s = self._loop.time() + grace_s
-        if self._going is None or self._going.done() or not self._roles.is_leaving:
+        if self._task is None or self._task.done() or not self._roles.is_leaving:
             self.stop()  # The handover of an earlier reign may still be waiting (HO-5).
             self._begun = self._loop.create_future()
             self._until_s, self._grace = until_s, None
             self._roles.leave()
-            self._going = self._loop.create_task(self._hand_over(slot, grace_s))
+            self._task = self._loop.create_task(self._hand_over(slot, grace_s))
         elif until_s < self._until_s:
             self._until_s = until_s
             if self._grace is not None:
                 self._grace.reschedule(until_s)
-        return self._going
+        return self._task
 
     async def _hand_over(self, slot: int | None, grace_s: float) -> tuple[InterruptedStep, ...]:
         roles, log = self._roles, self._log
@@ -125,7 +125,7 @@ class Handover:
         if roles.is_leaving:
             with suppress(NotPrimary, EngineStopped, TimeoutError):
                 async with asyncio.timeout(COMMIT_S):
-                    await self._here.committed(log.appended)
+                    await self._local.committed(log.appended)
         if roles.is_leaving:  # Otherwise this replica was deposed in the meantime.
             log.hand_over(slot, self._next_has_begun)
         return cut_off

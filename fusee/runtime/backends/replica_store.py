@@ -38,11 +38,11 @@ class ReplicaStore:
     def __init__(self, stores: Stores, superblock: Superblock, wake: Wake) -> None:
         """Create this before the node starts, because the node may replace the store at once."""
         self.shelf = CheckpointTransfer(stores)
-        self.shelf.on_installed = self._installed
-        self.shelf.on_distrusted = self._distrusted
-        self.shelf.on_damaged = self._damaged
-        self.shelf.want_mark = lambda: wake(self._tell)
-        self.on_new: Callable[[], object] = _nobody
+        self.shelf.on_installed = self._note_installed
+        self.shelf.on_distrusted = self._condemn_newest
+        self.shelf.on_damaged = self._condemn_corrupt
+        self.shelf.want_mark = lambda: wake(self._notify)
+        self.on_new: Callable[[], object] = _no_engine
         """Called when a new store is installed, or when another replica wants a checkpoint."""
         self._stores = stores
         self._wake = wake
@@ -52,10 +52,10 @@ class ReplicaStore:
         self._began_alone = len(superblock.members) <= 1
         self.has_others: Callable[[], bool] = lambda: False
         """Whether a group that began with one replica has grown. Called on any thread."""
-        self.on_ruined: Callable[[int], None] = _nobody_lacks
+        self.on_ruined: Callable[[int], None] = _no_node
         """Called once for each store that must be replaced (C-17). Set it before the node starts.
         """
-        self._ruined_op: int | None = None
+        self._unusable_op: int | None = None
         self._checkpoint = superblock.checkpoint
         self._op = superblock.store_op
         self._replaced = 0
@@ -74,27 +74,27 @@ class ReplicaStore:
         supply one.
         """
         place: DatabaseLocation = self._stores.place(self._op)
-        is_whole = not place.is_condemned or self._base_op == 0 or self._is_alone
+        is_intact = not place.is_condemned or self._base_op == 0 or self._is_alone
         try:
             database = open_database(place, self._group_id, base_op=self._base_op)
         except DirectoryRefused as refused:
             if self._is_alone or refused.__cause__ is not None:
                 raise  # The store may be intact, and only fail to open at the moment.
-            LOGGER.warning("%s. So it is taken from another replica", refused)
-            place, is_whole = MemoryLocation(), False  # A placeholder until that store arrives.
+            LOGGER.warning("%s. The run store will be fetched from another replica", refused)
+            place, is_intact = MemoryLocation(), False  # A placeholder until that store arrives.
             database = create_database(place.connect(), StoreState(self._group_id))
         # Rebuilding needs the log before the checkpoint, which is never repaired (H-5).
-        is_anew = not self._replaced and database.state.applied_op < self._checkpoint.op
-        if not is_whole or (is_anew and not self._is_alone):
-            self._ruin(self._op)
+        is_rebuilt = not self._replaced and database.state.applied_op < self._checkpoint.op
+        if not is_intact or (is_rebuilt and not self._is_alone):
+            self._request_replacement(self._op)
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is initialized on a trimmed log starts from this checkpoint.
             self.shelf.stand_at(self._checkpoint, self._op)
         return OpenedStore(
-            database, place, TimerIndex(), partial(self._damaged, self._op), self._op
+            database, place, TimerIndex(), partial(self._condemn_corrupt, self._op), self._op
         )
 
-    def _damaged(self, store_op: int) -> None:
+    def _condemn_corrupt(self, store_op: int) -> None:
         """Condemn a corrupt store, and ask for another replica's. Called on any thread.
 
         A snapshot or a transaction may outlive its store, so reports about older ones are ignored.
@@ -102,22 +102,22 @@ class ReplicaStore:
         if store_op == self._op:
             self._stores.place(store_op).condemn()
             if not (self._is_alone or self.has_new):
-                self._ruin(store_op)
+                self._request_replacement(store_op)
 
-    def _distrusted(self) -> None:
+    def _condemn_newest(self) -> None:
         """Condemn the node's newest store, which the engine may not have opened yet. Any thread."""
         store_op = self._installed_ops[-1] if self._installed_ops else self._op
         self._stores.place(store_op).condemn()
-        self._ruin(store_op)
+        self._request_replacement(store_op)
 
-    def _ruin(self, store_op: int) -> None:
-        if self._ruined_op != store_op:
-            self._ruined_op = store_op
+    def _request_replacement(self, store_op: int) -> None:
+        if self._unusable_op != store_op:
+            self._unusable_op = store_op
             self.on_ruined(store_op)
 
     def is_going(self) -> bool:
         """Return whether the engine's store is being replaced by another replica's."""
-        return self._ruined_op == self._op or self.has_new
+        return self._unusable_op == self._op or self.has_new
 
     def condemn(self) -> None:
         """Mark the current store as unusable, so that the next process replaces it."""
@@ -130,14 +130,14 @@ class ReplicaStore:
             self.shelf.come_to_mark(checkpoint, store_op)
         return checkpoint
 
-    # ------------------------------------------------------------ another one
+    # ------------------------------------------------------------ replacing the store
 
-    def _installed(self, store_op: int) -> None:
+    def _note_installed(self, store_op: int) -> None:
         """Note that the superblock now names another store. Called on any thread."""
         self._installed_ops.append(store_op)
-        self._wake(self._tell)
+        self._wake(self._notify)
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self.on_new()
 
     @property
@@ -157,9 +157,9 @@ class ReplicaStore:
         return stored
 
 
-def _nobody() -> None:
+def _no_engine() -> None:
     """The engine has not started yet; it checks for a new store at its first tick."""
 
 
-def _nobody_lacks(store_op: int) -> None:
+def _no_node(store_op: int) -> None:
     """No node is running yet that could fetch a store."""

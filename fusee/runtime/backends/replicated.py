@@ -71,8 +71,8 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 _NO_BACKUP = (
-    "A replica of a group must not return on a backup of its directory: it would deny what it has"
-    " acknowledged since, and the group may lose that."
+    "Do not restore a replica's directory from a backup: the replica would forget what it has"
+    " acknowledged since, and the group could lose that data."
 )
 
 
@@ -116,7 +116,7 @@ async def assemble_member(
         await open_node(thread, store, me, cluster)
         backend = take_seat(thread, space, clock, store, cluster.me)
     except BaseException as error:
-        _end(thread, directory)
+        _stop_node(thread, directory)
         abandon(directory, device)
         if isinstance(error, StillWorking):
             raise asyncio.CancelledError from error
@@ -132,7 +132,7 @@ async def open_node(
     thread: NodeThread, store: ReplicaStore, me: LocalIdentity, cluster: Cluster
 ) -> None:
     """Let the node read its log, listen, and connect to the other members."""
-    assert me.own is not None, "who is to have no slot is refused before"
+    assert me.own is not None, "checked_self has refused a replica without a slot"
     own = split_address(me.own.address)  # The member table wins over the configuration.
     others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
     addresses = {one.slot: split_address(one.address) for one in others}
@@ -257,7 +257,7 @@ class ReplicatedBackend:
 
     def release(self) -> None:
         """Stop the node's thread, then unlock the directory."""
-        _end(self.thread, self.directory)
+        _stop_node(self.thread, self.directory)
         if self.directory is not None:
             self.directory.release()
 
@@ -273,13 +273,13 @@ class ReplicaStoreService(RunStoreService):
         self._controller = controller
 
     def tick(self) -> None:
-        if self._backend.store.has_new and self._controller.steps_back():
+        if self._backend.store.has_new and self._controller.step_down():
             self.feeder.close(is_replaced=True)
             stored = self._backend.store.exchange()
             self._controller.roles.begin_anew(stored.index)
             self.feed(stored, self._backend.link_to(stored))
         self._controller.follow(is_slowed=self.feeder.slowing.is_slowed)
-        self.feeder.look()
+        self.feeder.tick()
 
 
 class RemoteRequestService(Service):
@@ -293,7 +293,7 @@ class RemoteRequestService(Service):
         self._bridge.listen(self._runtime.loop, OwnerTarget(self._runtime).answer)
 
 
-def _end(thread: NodeThread | None, directory: Directory | None) -> None:
+def _stop_node(thread: NodeThread | None, directory: Directory | None) -> None:
     """Stop the node's thread. If a write hangs, the directory stays locked."""
     if thread is not None and not thread.close() and directory is not None:
         directory.withhold_release("a write has not returned")
@@ -316,9 +316,9 @@ class DiskSpace:
         """Report whether space is low. Called on any thread."""
         if is_low != self._is_low:
             self._is_low = is_low
-            self._wake(self._tell)
+            self._wake(self._notify)
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         if self._on_space is not None:
             self._on_space(self._is_low)
 
@@ -338,7 +338,7 @@ async def await_group(
     named = tuple(cluster.replicas.values())
     me = ReplicaIdentity(cluster.name, cluster.me, cluster.replicas[cluster.me], __version__, named)
     host, port = cluster.listen or split_address(me.address)
-    waiting = partial(_tell_blank, cluster, opening)
+    waiting = partial(_report_uninitialized, cluster, opening)
     try:
         return await await_founding(
             device,
@@ -354,7 +354,7 @@ async def await_group(
         opening.is_blank = False
 
 
-def _tell_blank(cluster: Cluster, opening: OpenParameters) -> None:
+def _report_uninitialized(cluster: Cluster, opening: OpenParameters) -> None:
     opening.is_blank = True
     if opening.on_blank is not None:
         opening.on_blank()
@@ -390,29 +390,30 @@ def checked_self(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
     if own is None:
         raise DirectoryRefused(
             f"this directory was a replica of its group until epoch {superblock.epoch}, when"
-            " another one took its slot. The group lacks nothing of it: begin with an empty one"
+            " another one took its slot. The group needs none of its data: start with an empty"
+            " directory"
         )
     if own.name != cluster.me:
         raise DirectoryRefused(
-            f"this directory is replica {own.name} of its group, and the code says"
-            f" Cluster({cluster.me!r}, ...): the directory or the name is another replica's"
+            f"this directory is replica {own.name} of its group, but the engine is configured as"
+            f" Cluster({cluster.me!r}, ...): correct the directory or the name"
         )
     if is_replaced(superblock):
         LOGGER.warning(
-            "another replica has the place of %s since epoch %d. This one only hands on what the"
-            " group may lack, and takes no part: once the group has a primary, end it for good",
+            "replica %s was replaced in epoch %d. It no longer takes part, and only supplies data"
+            " that the group may lack: once the group has a primary, shut it down for good",
             own.name,
             superblock.epoch,
         )
     for member in (own if one.slot == own.slot else one for one in superblock.members):
-        said = cluster.replicas.get(member.name)
-        if said is not None and split_address(said) != split_address(member.address):
+        configured = cluster.replicas.get(member.name)
+        if configured is not None and split_address(configured) != split_address(member.address):
             LOGGER.warning(
-                "replica %s is at %s by the table of its group, and at %s by the code; the table"
-                " counts",
+                "replica %s is at %s in the group's member table, but at %s in the configuration;"
+                " using the member table",
                 member.name,
                 member.address,
-                said,
+                configured,
             )
     cluster.check_secured({one.name: one.address for one in (*superblock.members, own)})
     return local_identity(superblock, cluster.name, __version__)

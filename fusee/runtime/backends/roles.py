@@ -79,7 +79,7 @@ class RoleController:
         self.forwarder = OutcomeForwarder(core, self.roles, self.router.forward_outcomes, loop)
         if membership.measure_lag is not None:
             runner.admit_by_lag(membership.measure_lag)
-        membership.on_handover(self.handover.asked)
+        membership.on_handover(self.handover.request_handover)
         membership.log.follow(self.change_role, lambda op: wake())
 
     @property
@@ -112,11 +112,11 @@ class RoleController:
         ended = self.roles.change(role)
         if self.roles.is_replaced and not was_replaced:
             LOGGER.warning(
-                "this replica was replaced: its calls fail, and the others will refuse it. Once"
-                " the group has a primary, end it for good"
+                "this replica was replaced: its calls fail, and the other replicas will refuse"
+                " it. Once the group has a primary, shut it down for good"
             )
         if has_led:
-            self.local.lose(self._not_primary())
+            self.local.fail_waiters(self._not_primary())
             self.forwarder.deposed(ended, running)
         self.router.role_changed()
         self._wake()
@@ -134,15 +134,19 @@ class RoleController:
                 raise
             # Stopping would also stop the node before that store arrives, on every restart.
             self._damaged = index
-            LOGGER.error("this replica waits for the run store of another one: %s", error)
+            LOGGER.error(
+                "this replica waits for the run store of another one, because its own is corrupt:"
+                " %s",
+                error,
+            )
         if self.roles.leads:
             self.forwarder.deliver()
             self.router.role_changed()
 
-    def steps_back(self) -> bool:
+    def step_down(self) -> bool:
         """Begin a handover if this is the primary; return whether it is a backup now (RS-20)."""
         if self.roles.takes_calls:
-            self.handover.asked(None, HANDOVER_GRACE_S, _nobody_asked)
+            self.handover.request_handover(None, HANDOVER_GRACE_S, _ignore_cut_off)
         return not self.roles.leads
 
     def _check_takes_calls(self) -> None:
@@ -166,5 +170,5 @@ class RoleController:
         return NotPrimary(f"{who}; this one follows", primary)
 
 
-def _nobody_asked(cut_off: object) -> None:
+def _ignore_cut_off(cut_off: object) -> None:
     """No operator waits for the list of functions that were cut off; they are in the log."""

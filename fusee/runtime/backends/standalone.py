@@ -233,7 +233,7 @@ async def assemble_directory(
     directory = Directory.acquire(path)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
-    assembly: Assembly | None = None
+    backend: Assembly | None = None
     try:
         calibration = await run_in_background(
             lambda: calibrate(path), "fusee-calibration", run_aside, wake
@@ -242,16 +242,16 @@ async def assemble_directory(
         for name in device.remove_unfinished():
             LOGGER.info("%s: removed %s, which a crash left half made", path, name)
         place = FileLocation(path)
-        assembly = assemble_on(device, directory, clock, wake, place=place, reads_ahead=True)
-        assert assembly.log is not None
+        backend = assemble_on(device, directory, clock, wake, place=place, reads_ahead=True)
+        assert backend.log is not None
         # Open the file now, when a failure is harmless. Later it would fail the first write.
-        device.open_to_write(assembly.log.file)
-        return assembly
+        device.open_to_write(backend.log.file)
+        return backend
     except BaseException as error:
         if isinstance(error, StillWorking):
             directory.withhold_release("a measurement of its disk has not returned")
-        if assembly is not None and assembly.stored is not None:
-            assembly.stored.close()
+        if backend is not None and backend.stored is not None:
+            backend.stored.close()
         abandon(directory, device)
         if isinstance(error, OSError | sqlite3.OperationalError):
             raise _refusal(path, error) from error
@@ -279,10 +279,10 @@ def _refusal(path: Path, error: OSError | sqlite3.OperationalError) -> Directory
     """Return the error for a disk that is full or failing while a directory is opened."""
     if not isinstance(error, OSError):
         return DirectoryRefused(
-            f"{path} cannot be opened: {error}; see to the disk, its free space and the limit on"
+            f"{path} cannot be opened: {error}; check the disk, its free space and the limit on"
             " open files (ulimit -n), and open it again"
         )
-    advice = "see to the disk"
+    advice = "check the disk"
     if error.errno in (errno.ENOSPC, errno.EDQUOT):
         advice = "free some space"
     elif error.errno in (errno.EMFILE, errno.ENFILE):
@@ -350,9 +350,9 @@ def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
     if behind_s < CLOCK_BEHIND_S:
         return ()
     return (
-        f"the wall clock is {behind_s:,.0f} s behind the newest record of the log: it was set back,"
-        " or ran ahead before. Time goes on from that record, 1/16 slower, until it has caught up;"
-        " what waits for a date ends early by as much",
+        f"the wall clock is {behind_s:,.0f} s behind the newest record of the log: it was set"
+        " back, or ran ahead before. Workflow time continues from that record, 1/16 slower, until"
+        " the clock has caught up. Until then, a sleep until a date ends early by the difference",
     )
 
 

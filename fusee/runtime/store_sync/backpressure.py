@@ -34,15 +34,15 @@ class StoreBackpressure:
         self._slow, self._on_stuck = slow, on_stuck
         self._timer: asyncio.TimerHandle | None = None
 
-    def judge(self, is_behind: bool) -> None:
+    def update(self, is_behind: bool) -> None:
         """Turn backpressure on or off, and start the timer if the store is behind."""
         if is_behind is not self.is_slowed:
             self.is_slowed = is_behind
             self._slow(is_behind)
         if is_behind and self._timer is None:
-            self._timer = self._loop.call_later(STORE_STUCK_S, self._stuck)
+            self._timer = self._loop.call_later(STORE_STUCK_S, self._report_stuck)
 
-    def acquit(self) -> None:
+    def clear_stuck(self) -> None:
         """Reset the timer, because a transaction has succeeded or the store is being closed."""
         if self._timer is not None:
             self._timer.cancel()
@@ -51,7 +51,7 @@ class StoreBackpressure:
             self._is_stuck = False
             self._on_stuck(False)
 
-    def _stuck(self) -> None:
-        LOGGER.warning("the run store is far behind and gets nowhere: see to its disk")
+    def _report_stuck(self) -> None:
+        LOGGER.warning("the run store is far behind the log and makes no progress: check its disk")
         self._is_stuck = True
         self._on_stuck(True)

@@ -76,7 +76,7 @@ class RunStoreService(Service):
         runtime.here.finding = self.feeder.finding
 
     def tick(self) -> None:
-        self.feeder.look()
+        self.feeder.tick()
 
     def close(self) -> None:
         """Make the store durable. If its disk hangs, the directory stays locked (RS-27)."""
@@ -101,9 +101,7 @@ class StoreFeeder:
         self._is_ours = runtime.is_ours
         """False in a forked child, which must not write to the store (DR-7)."""
         self.slowing = StoreBackpressure(loop, node.slow, link.on_stuck)
-        self._marking = MarkScheduler(
-            node, stored.index, loop, link.mark_bytes, link.is_mark_wanted
-        )
+        self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
         self._run_aside = run_here if stored.is_in_memory else surroundings.run_aside
         self.store = store = BatchApplier(
             stored.database,
@@ -114,15 +112,15 @@ class StoreFeeder:
             run_aside=self._work,
             read=node.read,
             on_savepoint=link.on_savepoint,
-            on_applied=self._applied,
+            on_applied=self._on_applied,
             at_mark=link.on_mark,
             pause=no_pause if stored.is_in_memory else surroundings.give_way,
-            scrub=no_pause if stored.is_in_memory else _scrubbing(stored, surroundings, wake).look,
+            scrub=no_pause if stored.is_in_memory else _scrubber(stored, surroundings, wake).look,
         )
         self.finding = SearchService(
             core, store, stored, self._feed_all, self._run_aside, wake, runtime.registry.code
         )
-        store.feed(stored.hand_on())
+        store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
             runtime.scheduler, loop, surroundings, runtime.config.memory_bytes, self._feed_some
@@ -131,27 +129,27 @@ class StoreFeeder:
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
         return self._run_aside(work, name) if self._is_ours() else NeverDone()
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Feed newly committed batches to the store. This is cheap if there are none."""
         if self._feed_some():
             self.eviction.schedule()
         self.eviction.check_budget(self.store.fed_bytes)
-        self._judge()
+        self._check_lag()
 
-    def _applied(self) -> None:
+    def _on_applied(self) -> None:
         """The store has committed a transaction."""
         if self._is_closed:
             return
         self._core.table.release_finished()
         self._parking.release_stored()
-        self._marking.look(self.store.fed_bytes, self.store.marked_bytes)
-        self.slowing.acquit()
-        self._judge()
+        self._marks.on_store_changed(self.store.fed_bytes, self.store.marked_bytes)
+        self.slowing.clear_stuck()
+        self._check_lag()
 
-    def _judge(self) -> None:
-        if self._marking.is_wanted() and self.store.await_mark():
-            self._marking.mark_now()
-        self.slowing.judge(self.store.is_behind)
+    def _check_lag(self) -> None:
+        if self._marks.is_wanted() and self.store.await_mark():
+            self._marks.mark_now()
+        self.slowing.update(self.store.is_behind)
 
     def _feed_some(self) -> bool:
         """Feed the next batches; return whether the store was behind the run table."""
@@ -182,24 +180,24 @@ class StoreFeeder:
         """
         self._is_closed = True
         self.eviction.close()
-        self._marking.close()
-        self.slowing.acquit()
+        self._marks.close()
+        self.slowing.clear_stuck()
         if not is_replaced:
             self._feed_all()
         else:
-            self.slowing.judge(False)  # This store's lag no longer matters.
+            self.slowing.update(False)  # This store's lag no longer matters.
         self.finding.break_off()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():
             self.finding.close()
 
 
-def _scrubbing(stored: OpenedStore, surroundings: Environment, wake: Wake) -> StoreScrubber:
+def _scrubber(stored: OpenedStore, surroundings: Environment, wake: Wake) -> StoreScrubber:
     """Return a scrubber that reports corruption as if the store's reader had found it (RS-13)."""
 
-    def tell(error: Exception) -> None:
+    def report(error: Exception) -> None:
         wake(lambda: stored.index.note(error))
 
     return StoreScrubber(
-        stored.database.connection, surroundings.clock, surroundings.give_way, tell
+        stored.database.connection, surroundings.clock, surroundings.give_way, report
     )

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 DELAY_S_MAX = 3600.0
 """The longest timer, in case the wall clock is set meanwhile."""
-LOOK_S = 10.0
+RECHECK_S = 10.0
 """How soon the next expiry is read again after a change: a new run may expire earlier."""
 RETRY_S = 1.0
 """The pause after a mark was refused because a write is in flight or this replica is a backup."""
@@ -49,29 +49,29 @@ class MarkScheduler:
         self._timer_due_s = 0.0
         """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
         # Check even if nothing is written, but from a timer: a corrupt store must not fail opening.
-        self._look_in(0)
+        self._check_in(0)
 
-    def look(self, fed_bytes: int, marked_bytes: int) -> None:
+    def on_store_changed(self, fed_bytes: int, marked_bytes: int) -> None:
         """Request a mark if one is due. `marked_bytes` of the `fed_bytes` precede the last mark."""
         is_due = self._mark_bytes is not None and fed_bytes - marked_bytes >= self._mark_bytes
         # The next mark may be due before the store has reported reaching this one.
         if is_due and marked_bytes != self._marked_bytes and self._node.mark():
             self._marked_bytes = marked_bytes
         if self._timer is None:
-            self._plan()
-        elif self._timer_due_s > self._loop.time() + LOOK_S:
-            self._look_in(LOOK_S)
+            self._check_expiry()
+        elif self._timer_due_s > self._loop.time() + RECHECK_S:
+            self._check_in(RECHECK_S)
 
     def mark_now(self) -> None:
         """Request a mark now. This has no effect on a backup."""
         self._node.mark()
 
-    def _look_in(self, delay_s: float) -> None:
+    def _check_in(self, delay_s: float) -> None:
         self.close()
         self._timer_due_s = self._loop.time() + min(delay_s, DELAY_S_MAX)
-        self._timer = self._loop.call_at(self._timer_due_s, self._plan)
+        self._timer = self._loop.call_at(self._timer_due_s, self._check_expiry)
 
-    def _plan(self) -> None:
+    def _check_expiry(self) -> None:
         """Request a mark if a run has expired, or set a timer for the first expiry."""
         self._timer = None
         node = self._node
@@ -81,20 +81,24 @@ class MarkScheduler:
             due_us = next_mark_us(self._index.first_expiry_us(), self._marked_us)
         except RunStoreDamaged as error:
             if not self._has_failed:
-                LOGGER.error("old runs stay until it is known which they are: %s", error)
+                LOGGER.error(
+                    "retention is paused: cannot read expiry times from the run store (%s);"
+                    " retrying every 10 s",
+                    error,
+                )
             self._has_failed = True
-            self._look_in(LOOK_S)
+            self._check_in(RECHECK_S)
             return
         self._has_failed = False
         if due_us is None:
             return
         now_us = node.now_us()
         if due_us > now_us:
-            self._look_in((due_us - now_us) / 1e6)
+            self._check_in((due_us - now_us) / 1e6)
         elif node.mark():
             self._marked_us = now_us
         else:
-            self._look_in(RETRY_S)
+            self._check_in(RETRY_S)
 
     def close(self) -> None:
         """Cancel the timer."""

@@ -112,7 +112,7 @@ class OpenedStore:
             self.recovery.apply(batch)
         self._tail.extend(batches)
 
-    def hand_on(self) -> list[Batch]:
+    def pop_tail(self) -> list[Batch]:
         """Return and forget the batches that the store still has to apply."""
         tail, self._tail = self._tail, []
         return tail
@@ -152,9 +152,9 @@ def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> O
         state = database.state
         if state.applied_op > log.head_op:
             raise AcknowledgedDataLost(
-                f"the log ends with batch {log.head_op}, and {place.name} holds what batches up to"
-                f" {state.applied_op} said: the end of the log is gone. Nothing was opened. Check"
-                " the disk; bring both back from one backup",
+                f"the log ends with batch {log.head_op}, but {place.name} has applied batches up"
+                f" to {state.applied_op}: the end of the log is gone. Nothing was opened. Check"
+                " the disk, and restore the log and the run store from the same backup",
                 (f"{log.file}, op {log.head_op + 1}",),
             )
         if state.applied_op < log.begin.op:

@@ -1,6 +1,6 @@
 DESCRIPTION = "When the connection to the primary breaks, calls that were on it go on waiting."
 MODULE = "fusee.client.forwarding"
-FRAGMENT = " if is_lost(away.slot)]"
-INSTEAD = " if away.is_patient and is_lost(away.slot)]"
+FRAGMENT = " if is_lost(call.slot)]"
+INSTEAD = " if call.is_unlimited and is_lost(call.slot)]"
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"

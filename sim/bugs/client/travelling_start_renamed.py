@@ -1,6 +1,6 @@
 DESCRIPTION = "A start that has travelled to the primary gets an identity of its own there."
 MODULE = "fusee.client.forwarded_handler"
-FRAGMENT = "replace(asked, retention_s=retention_s, is_acknowledged=True)"
-INSTEAD = "replace(asked, retention_s=retention_s, request_id=self._here.entropy(16))"
+FRAGMENT = "replace(sent, retention_s=retention_s, is_acknowledged=True)"
+INSTEAD = "replace(sent, retention_s=retention_s, request_id=self._local.entropy(16))"
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"

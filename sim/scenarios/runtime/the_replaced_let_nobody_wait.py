@@ -23,7 +23,7 @@ def play(play: ClusterHarness) -> None:
         play.expect(
             isinstance(error, NoQuorum) and "was replaced" in str(error), "the wait goes on"
         )
-        told = [line for line in group.world.log if "end it for good" in line]
+        told = [line for line in group.world.log if "shut it down for good" in line]
         play.expect(len(told) == 1, f"its log says {len(told)} times that it was replaced")
         await play.result(new, "a")
 

@@ -210,7 +210,7 @@ async def test_a_replica_that_is_refused_is_not_to_return_on_a_backup(tmp_path):
             tmp_path / "a", workflows=[doubled], cluster=Cluster("a", addresses)
         ):
             pass
-    assert "must not return on a backup" in refused.value.__notes__[0]
+    assert "Do not restore a replica's directory" in refused.value.__notes__[0]
 
 
 @in_loop

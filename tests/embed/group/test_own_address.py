@@ -25,6 +25,6 @@ def test_the_address_in_the_code_is_compared_with_the_one_that_counts(role, said
 
     checked_self(superblock, cluster)
 
-    warned = [line for line in caplog.messages if "the table counts" in line]
+    warned = [line for line in caplog.messages if "using the member table" in line]
     assert len(warned) == (said != OWN.address)
-    assert all(f"a is at {OWN.address} by the table" in line for line in warned)
+    assert all(f"a is at {OWN.address} in the group's" in line for line in warned)

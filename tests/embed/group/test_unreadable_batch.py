@@ -27,7 +27,7 @@ async def until_stored(engine, op) -> None:
     """Wait until the run store of a replica has a batch."""
     life, applied = engine.life, asyncio.get_running_loop().create_future()
     await until(lambda: life.member.roles.storable_op() >= op)
-    life.filing.look()
+    life.filing.tick()
     life.filing.store.when_applied(op, applied.set_result)
     assert await applied is None
 

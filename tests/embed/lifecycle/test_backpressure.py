@@ -229,9 +229,9 @@ async def test_new_work_does_not_wait_for_a_store_that_was_replaced() -> None:
     async with Engine(assemble_memory, Registry([ends]), surroundings=surroundings) as engine:
         life: Any = engine.life
         await engine.run(ends, "a")
-        life.filing.look()
+        life.filing.tick()
         clock.now_us += int((STORE_BEHIND_S_MAX + 1) * 1e6)
-        life.filing.look()
+        life.filing.tick()
         assert life.core.log.pressure is Pressure.NO_NEW_WORK
 
         life.filing.close(is_replaced=True)

@@ -221,7 +221,7 @@ def test_a_disk_that_fails_while_the_directory_is_opened_is_a_refusal(tmp_path):
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1024 * 1024, limits[1]))
     try:
-        with pytest.raises(DirectoryRefused, match="File too large; see to the disk, and open it"):
+        with pytest.raises(DirectoryRefused, match="File too large; check the disk, and open it"):
             asyncio.run(_open(tmp_path / "log"))
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)

@@ -384,7 +384,7 @@ async def test_cancelling_a_wait_for_a_result_never_touches_the_run() -> None:
         waiting.cancel()
         with pytest.raises(asyncio.CancelledError):
             await waiting
-        with pytest.raises(TimeoutError, match="did not end within 0.001 s; only the wait is over"):
+        with pytest.raises(TimeoutError, match="did not end within 0.001 s; the run continues"):
             await run.result(timeout=0.001)
         await run.signal(go, "x")
         assert await run.result() == "x 1"
