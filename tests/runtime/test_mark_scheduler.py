@@ -51,7 +51,7 @@ async def test_a_mark_is_wanted_once_and_again_behind_it_however_fast_the_log_gr
         (400, 255),
         (600, 410),
     ):
-        marks.look(fed_bytes, marked_bytes)
+        marks.on_store_changed(fed_bytes, marked_bytes)
         seen.append(node.marks)
 
     assert seen == [0, 1, 1, 2, 2, 3]
@@ -62,9 +62,9 @@ async def test_who_follows_wants_a_mark_when_it_leads() -> None:
     node = Node()
     node.leads = False
     marks = marking(node)
-    marks.look(100, 0)
+    marks.on_store_changed(100, 0)
     node.leads = True
-    marks.look(120, 0)
+    marks.on_store_changed(120, 0)
 
     assert node.marks == 1
 

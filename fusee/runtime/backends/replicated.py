@@ -220,7 +220,8 @@ class ReplicatedBackend:
 
         self._space.listen(runtime.note_space)
         self.store.on_new = tick_soon
-        self.thread.attach(partial(runtime.pump.run_after, self.node.hear))
+        run_after: Callable[..., None] = runtime.pump.run_after
+        self.thread.attach(partial(run_after, self.node.hear))
 
     def link_to(self, stored: OpenedStore) -> StoreLink:
         """Return the callbacks that connect the feeder of a run store to the node."""

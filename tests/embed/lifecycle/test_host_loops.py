@@ -53,7 +53,7 @@ def test_a_mark_can_be_requested_before_the_first_retention_timer_has_run(librar
     async def test():
         node, loop = Node(), asyncio.get_running_loop()
         marks = MarkScheduler(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
-        marks.look(100, 0)
+        marks.on_store_changed(100, 0)
         marks.close()
         assert node.marks == 1
 
