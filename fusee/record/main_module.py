@@ -14,8 +14,6 @@ import sys
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
-from fusee.base.format_levels import FormatLevel, write_level
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -29,6 +27,9 @@ workflow_modules: set[str] = set()
 replayed_module: ContextVar[str] = ContextVar("fusee.replayed_module", default="")
 """The module of the workflow whose journal is being read, if that is known."""
 
+exact_names: ContextVar[bool] = ContextVar("fusee.exact_names", default=False)
+"""Set while a failure of version 1 is read, whose run may have handled a class as missing."""
+
 
 def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:
     """Return what `find` has under a recorded "module:qualname", or under its name of today.
@@ -39,8 +40,8 @@ def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:
     """
     if (found := find(name)) is not None:
         return found
-    if write_level() < FormatLevel.RUN_SEMANTICS:
-        return None  # An older run may have taken the branch for a missing class.
+    if exact_names.get():
+        return None
     module, _, qualname = name.partition(":")
     if module not in MAIN_NAMES and not _names_the_script(module):
         return None

@@ -13,8 +13,8 @@ from contextvars import Context as VarContext
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from fusee.base.errors import CodeError, DecodeError, FuseeError, ReadOnlyViolation
-from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.errors import CodeError, DecodeError, EncodeError, FuseeError, ReadOnlyViolation
+from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from fusee.journal.machine import ImmediateT, Machine
     from fusee.record.codec.payload import Codec
     from fusee.record.kinds import Started
+    from fusee.sdk.messages import Signal
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
 
@@ -52,7 +53,6 @@ VALUE = Outcome.VALUE
 PARKED = -1
 """Instead of a position: the operation of a run that leaves memory."""
 STEP = OpKind.STEP
-_RUN_SEMANTICS = FormatLevel.RUN_SEMANTICS
 _RETURNED = Called("returned", "")
 
 
@@ -327,8 +327,7 @@ class Activation:
     ) -> Op[Any]:
         """Number a step; it runs when the engine opens its gate."""
         if name is None:
-            is_legacy = self.format_level < _RUN_SEMANTICS
-            name = options.name or (spec.legacy_name if is_legacy else spec.name)
+            name = options.name or spec.name
         data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
         if options is NO_OPTIONS:
             read_only = spec.read_only
@@ -369,6 +368,15 @@ class Activation:
         if self.machine.history is None and not OP_TRAITS[kind].has_effects:
             note_begun(self.loop.errors, op)  # It is useless unless the code awaits it.
         return op
+
+    def check_legacy_wait(self, signal: Signal[Any], due_us: int) -> None:
+        """Raise `EncodeError` if format levels 1 and 2 refuse the type of a signal."""
+        try:
+            signal.codec.check_legacy()
+        except EncodeError:
+            # Those levels record the wait before they find the error.
+            self._schedule(OpKind.WAIT, signal.name, b"", due_us)
+            raise
 
     def immediate(self, record: ImmediateT) -> ImmediateT | None:
         """Record an operation that completes at its call; see `Machine.record_immediate`.
@@ -498,3 +506,14 @@ class LegacyActivation(Activation):
     def query(self, name: str, payload: bytes) -> bytes:
         """Answer a query from the code's present state."""
         return call_at_level(self.format_level, super().query, name, payload)
+
+    def call_step(
+        self,
+        spec: StepSpec,
+        name: str | None,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: StepOptions,
+    ) -> Op[Any]:
+        """Schedule a step with the options and the refusals of the run's level."""
+        return super().call_step(spec.legacy(), name, args, kwargs, options)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 import msgspec
 
 from fusee.base.durations import instant, instant_us, to_us
+from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_id, check_name
 from fusee.record.kinds import OpKind
 from fusee.sdk.messages import Query, Receiving, Sending, query_of, signal_of
@@ -173,6 +174,8 @@ class Context:
         activation = self._activation
         due_us = 0 if timeout is None else activation.machine.until_us(to_us(timeout))
         typed = signal_of(signal)
+        if activation.format_level < FormatLevel.EXACT_PAYLOADS:
+            activation.check_legacy_wait(typed, due_us)
         op = activation.schedule(
             _Wait, OpKind.WAIT, typed.name, due_us=due_us, codec=typed.codec, default=default
         )

@@ -209,11 +209,6 @@ class StepSpec:
             self._legacy = StepSpec(self.fn, is_legacy=True)
         return self._legacy
 
-    @property
-    def legacy_name(self) -> str:
-        """The name in runs that started below format level 3."""
-        return self.legacy().name
-
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
         """Pickle and copy as None: a partial or a wrapper that caches its spec stays picklable."""
         return type(None), ()

@@ -25,7 +25,7 @@ import msgspec
 from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.exceptions import add_note, assign
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import ERROR_TEXT_BYTES_MAX
 from fusee.record.codec.plan import class_name
 from fusee.record.codec.tags import ANY, KEY
@@ -47,7 +47,7 @@ from fusee.record.failure.recorded import (
 )
 from fusee.record.failure.runtime_classes import TEXT_ATTRIBUTE, stand_in_for
 from fusee.record.failure.values import ValueReader
-from fusee.record.main_module import find_recorded
+from fusee.record.main_module import exact_names, find_recorded
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -61,11 +61,7 @@ def decode_failure(data: bytes | memoryview) -> Exception:
         recorded = _read(data)
     except Exception as exc:
         raise DecodeError(f"not a recorded failure: {exc}") from exc
-    level = NEWEST_LEVEL if recorded.version >= EXACT_VERSION else INITIAL_LEVEL
-    return call_at_level(level, _rebuild, recorded)
-
-
-def _rebuild(recorded: Recorded) -> Exception:
+    token = exact_names.set(recorded.version < EXACT_VERSION)
     try:
         if recorded.version >= EXACT_VERSION:
             return _ExactRebuilder(recorded).rebuild()
@@ -73,6 +69,8 @@ def _rebuild(recorded: Recorded) -> Exception:
     except BaseException as raised:  # a class that fights back is as good as gone
         pass_on_exit(raised)
         return _lost(recorded)
+    finally:
+        exact_names.reset(token)
 
 
 class _ExactRebuilder:
@@ -348,8 +346,9 @@ def _spellings(name: str) -> list[tuple[str, str]]:
         pairs = [(".".join(parts[:i]), ".".join(parts[i:])) for i in range(1, len(parts))]
         if len(parts) == 1:
             pairs = [("builtins", name)]
+    find = find_object if write_level() >= FormatLevel.EXACT_FAILURES else find_exactly
     for module, qualname in list(pairs):
-        found = find_object(f"{module}:{qualname}")
+        found = find(f"{module}:{qualname}")
         if isinstance(found, type):
             real, _, real_qualname = class_name(found).partition(":")
             pairs.append((real, real_qualname))
