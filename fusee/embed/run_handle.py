@@ -89,7 +89,7 @@ class Run(Generic[R]):
         """Send a signal to the run, and return once the signal is durable.
 
         Args:
-            signal: A `Signal`, or its name.
+            signal: The signal's definition, or its name.
             value: The signal's value.
             signal_id: Makes the call safe to retry: the run receives only the first signal with
                 this ID.
@@ -114,7 +114,7 @@ class Run(Generic[R]):
         """Call a query handler of the run, and return its answer once the state it read is durable.
 
         Args:
-            query: A `Query`, or its name.
+            query: The query's definition, or its name.
             value: The handler's argument, if it takes one.
 
         Raises:
