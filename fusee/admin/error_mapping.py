@@ -1,4 +1,4 @@
-"""Errors as refusals: which word on the wire stands for which error."""
+"""Map exceptions to the refusal kinds that are sent to commands."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from fusee.base.errors import (
 )
 from fusee.record.failure.recorded import text_of
 
-# The first that fits counts, so subclasses come before what they derive from.
+# The first match wins, so subclasses come before their base classes.
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (RunNotFound, RefusalKind.NOT_FOUND),
     (WorkflowFinished, RefusalKind.FINISHED),
@@ -45,7 +45,7 @@ _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (EngineStopped, RefusalKind.STOPPED),
     (NoQuorum, RefusalKind.NO_QUORUM),
     (OutcomeUnknown, RefusalKind.OUTCOME_UNKNOWN),
-    (EncodeError, RefusalKind.FAILED),  # What the handler returned is no payload.
+    (EncodeError, RefusalKind.FAILED),  # The query handler's return value cannot be encoded.
     (DecodeError, RefusalKind.INVALID),
     (PayloadError, RefusalKind.INVALID),
     (MessageError, RefusalKind.FAILED),
@@ -56,7 +56,7 @@ _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
 
 
 def refusal_of(error: BaseException) -> Refused:
-    """Return the refusal that tells of an error; one of no known class is our own bug."""
+    """Convert an exception to a refusal. An unlisted class is reported as a bug in Fusee."""
     for cls, kind in _KINDS:
         if isinstance(error, cls):
             return Refused(kind, text_of(error))

@@ -25,19 +25,19 @@ LOGGER = logger("fusee.admin")
 
 
 class AdminTarget(Caller, Protocol):
-    """An engine as operators see it."""
+    """The interface of an engine that operator requests need."""
 
     def check_usable(self) -> None:
-        """Raise `FuseeError` when no call can be made; nothing was done then."""
+        """Raise `FuseeError` if the engine does not accept calls."""
         ...
 
     def info(self) -> OwnerInfo:
-        """Say who owns the directory and how many runs there are."""
+        """Return the owning process's identity and its run counts."""
         ...
 
 
 async def answer_request(target: AdminTarget, request: Request) -> Answer:
-    """Carry out a request. Every error becomes a refusal, and the engine goes on."""
+    """Execute a request. Every error becomes a refusal, and the engine keeps running."""
     try:
         target.check_usable()
     except FuseeError as error:
@@ -56,12 +56,12 @@ def encode_answer(answer: Answer) -> bytes:
     body = messages.encode_message(answer)
     if len(body) <= ADMIN_ANSWER_BYTES_MAX:
         return body
-    text = f"the answer has {len(body)} bytes; ask for less (runs list --limit)"
+    text = f"the answer has {len(body)} bytes, which is too large; ask for less (runs list --limit)"
     return messages.encode_message(Refused(RefusalKind.TOO_LARGE, text))
 
 
 async def _carry_out(target: AdminTarget, request: Request) -> Answer:
-    """New calls come as `SendCall`. The other messages are what every release sends and reads."""
+    """Dispatch a request. New calls use `SendCall`; the other messages exist in every release."""
     call = target.call
     match request:
         case messages.SendCall():

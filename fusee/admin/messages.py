@@ -1,7 +1,7 @@
-"""What operators ask the process that owns a directory, and what it answers.
+"""The requests that commands send to the process that owns a directory, and its answers.
 
-Structs with tags, as msgpack in frames (`fusee.wire.frame`). Fields are only ever appended,
-each with a default, so that a command of one release can talk to an engine of another.
+They are tagged structs, sent as msgpack in frames (`fusee.wire.frame`). Fields are only ever
+appended, each with a default, so that a command of one release can talk to an engine of another.
 """
 
 from __future__ import annotations
@@ -32,23 +32,23 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class AskInfo(Message, frozen=True, tag="info"):
-    """Who are you?"""
+    """Get the owning process's identity and its run counts."""
 
 
 class AskRuns(Message, frozen=True, tag="runs"):
-    """Which runs are there?"""
+    """List runs."""
 
     wanted: ListRequest = ListRequest()
 
 
 class AskCount(Message, frozen=True, tag="count"):
-    """How many runs are there?"""
+    """Count runs."""
 
     query: str = ""
 
 
 class AskRun(Message, frozen=True, tag="run"):
-    """What is this run, and what has it done? Without an ordinal: the newest of the ID."""
+    """Describe a run and its operations. The default is the ID's newest run."""
 
     id: str
     ordinal: Ordinal | None = None
@@ -57,7 +57,7 @@ class AskRun(Message, frozen=True, tag="run"):
 
 
 class SendSignal(Message, frozen=True, tag="signal"):
-    """Send a signal. `payload` is JSON, empty for None; the same `signal_id` is one signal."""
+    """Send a signal. `payload` is JSON, empty for None. `signal_id` deduplicates it."""
 
     id: str
     name: str
@@ -76,21 +76,21 @@ class AskQuery(Message, frozen=True, tag="query"):
 
 
 class DeleteRun(Message, frozen=True, tag="delete"):
-    """Delete a run that has ended. Without an ordinal: the newest of the ID."""
+    """Delete a finished run. The default is the ID's newest run."""
 
     id: str
     ordinal: Ordinal | None = None
 
 
 class AskTree(Message, frozen=True, tag="tree"):
-    """What is this run linked with? Without an ordinal: the newest of the ID."""
+    """Get the tree of runs linked to a run. The default is the ID's newest run."""
 
     id: str
     ordinal: Ordinal | None = None
 
 
 class SendCall(Message, frozen=True, tag="call"):
-    """Any request of `fusee.api`. A new call travels in this and needs no message of its own."""
+    """Carries any request of `fusee.api`, so a new client call needs no message of its own."""
 
     request: ClientRequest
 
@@ -114,7 +114,7 @@ class OwnerInfo(Message, frozen=True, tag="info"):
 
 
 class Runs(Message, frozen=True, tag="runs"):
-    """One page of a list, and where it goes on; see `engine.listing.Found`."""
+    """One page of a list, and the cursor of the next page."""
 
     rows: list[RunListRow]
     cursor: str | None = None
@@ -127,14 +127,17 @@ class Counted(Message, frozen=True, tag="count"):
 
 
 class Shown(Message, frozen=True, tag="run"):
-    """One run and its operations, both of one moment."""
+    """One run and its operations, read at the same moment."""
 
     info: RunInfo
     journal: list[JournalEntry]
 
 
 class Signalled(Message, frozen=True, tag="signal"):
-    """The signal is durable. `value_differs`: its ID was known with another value, which stands."""
+    """The signal is durable.
+
+    `value_differs` is true if its ID was already used with another value, which is kept.
+    """
 
     value_differs: bool = False
 
@@ -146,13 +149,13 @@ class Answered(Message, frozen=True, tag="query"):
 
 
 class RunDeleted(Message, frozen=True, tag="delete"):
-    """The run is gone for good; `deleted` says which it was."""
+    """The deletion is durable. `deleted` identifies the run."""
 
     deleted: Deleted
 
 
 class Grown(Message, frozen=True, tag="tree"):
-    """A run with what it is linked with."""
+    """The tree of runs linked to a run."""
 
     tree: RunTree
 
@@ -164,7 +167,7 @@ class CallAnswered(Message, frozen=True, tag="call"):
 
 
 class RefusalKind(StrEnum):
-    """Why there is no other answer. The values are on the wire: never rename one."""
+    """Why a request was refused. The values are sent over the wire: never rename one."""
 
     NOT_FOUND = "not_found"
     FINISHED = "finished"
@@ -179,20 +182,20 @@ class RefusalKind(StrEnum):
     FAILED = "failed"
     """The query handler raised."""
     CLOSING = "closing"
-    """The engine takes no calls any more; nothing was done."""
+    """The engine no longer accepts calls; nothing was done."""
     STOPPED = "stopped"
     """The engine stopped during the call, which may or may not have taken effect."""
     NO_QUORUM = "no_quorum"
     """No primary answered; nothing was done."""
     OUTCOME_UNKNOWN = "outcome_unknown"
-    """No primary answered, and one may have done it."""
+    """No primary answered, but one may have executed the request."""
     BAD_FRAME = "bad_frame"
     TOO_LARGE = "too_large"
     INTERNAL = "internal"
 
 
 class Refused(Message, frozen=True, tag="refused"):
-    """No answer, and why; `text` is for people."""
+    """A refused request. `text` is the message for the operator."""
 
     kind: str
     text: str
@@ -220,6 +223,6 @@ def encode_message(message: Request | Answer) -> bytes:
 
 
 decode_request: Callable[[Body], Request] = body_decoder(Request)
-"""Return a request. Raises `BadFrame` on foreign bytes."""
+"""Decode a request. Raises `BadFrame` if the bytes are not one."""
 decode_answer: Callable[[Body], Answer] = body_decoder(Answer)
-"""Return an answer. Raises `BadFrame` on foreign bytes."""
+"""Decode an answer. Raises `BadFrame` if the bytes are not one."""

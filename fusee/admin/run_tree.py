@@ -1,4 +1,4 @@
-"""`engine.tree(...)`: looks at one run after the other, and lets the loop turn in between."""
+"""Implement `engine.tree(...)`: describe one run at a time, yielding to the loop in between."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:
-    """Return a run with what it is linked with. Raises `RunNotFound`."""
+    """Return the tree of runs linked to a run. Raises `RunNotFound`."""
     growing = grow((await client.call(Show(workflow_id, ordinal)))[0])
     run: RunInfo | None = None
     try:

@@ -1,18 +1,18 @@
-"""Addresses of replicas, as people write them."""
+"""Parse and format the network addresses of replicas."""
 
 from __future__ import annotations
 
 import re
 
 PORT = 7001
-"""Where a replica listens unless its address says otherwise."""
+"""The default port of a replica."""
 HEALTH_PORT = 7003
-"""The same for questions about its health."""
+"""The default port of the health server."""
 _URL = re.compile(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
 
 
 def plain_address(text: str) -> str:
-    """Return an address without its scheme and the spaces around it, as every release reads it."""
+    """Strip the scheme and surrounding spaces, leaving an address that every release can parse."""
     url = _URL.fullmatch(text.strip())
     return url[1] if url else text.strip()
 
@@ -24,12 +24,14 @@ def split_address(text: str, default_port: int = PORT) -> tuple[str, int]:
     """
     address = plain_address(text)
     if "/" in address or "@" in address:
-        raise ValueError(f"{text!r} is no address; write HOST:PORT or fusee://HOST:PORT")
+        raise ValueError(f"{text!r} is not an address; write HOST:PORT or fusee://HOST:PORT")
     if address.isascii() and address.isdigit():
         # A resolver would take the number for an IPv4 address: 7003 is 0.0.27.91.
         raise ValueError(f"{text!r} is a port without a host; write HOST:{address}")
     if "," in address:
-        raise ValueError(f"{text!r} is a list, and only one address is taken here; write HOST:PORT")
+        raise ValueError(
+            f"{text!r} is a list, and only one address is allowed here; write HOST:PORT"
+        )
     host, colon, port = address.rpartition(":")
     if not colon or address.endswith("]") or (":" in host and not host.startswith("[")):
         # No port: a name, or an IPv6 address without brackets.
@@ -37,12 +39,12 @@ def split_address(text: str, default_port: int = PORT) -> tuple[str, int]:
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
     if not host or not host.isprintable() or " " in host:
-        raise ValueError(f"{text!r} is no address; write HOST:PORT")
+        raise ValueError(f"{text!r} is not an address; write HOST:PORT")
     if not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
-        raise ValueError(f"{text!r}: the port is a number from 1 to 65535")
+        raise ValueError(f"{text!r}: the port must be a number from 1 to 65535")
     return host, int(port)
 
 
 def join_address(host: str, port: int) -> str:
-    """Return the address as `split_address` takes it."""
+    """Format a host and port in the form that `split_address` parses."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,7 +1,7 @@
-"""The one checksum: blake2b cut to 128 bits.
+"""The hash functions: BLAKE2b with a 128-bit digest for checksums, and hashes of workflow IDs.
 
-128 bits because the hash is the identity of a batch on every replica and in every
-repair; a 32-bit CRC collides within the life of a busy group.
+A batch's checksum is also its identity on every replica and in every repair. A 32-bit CRC would
+collide within the lifetime of a busy group.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ def hash128(*parts: bytes | bytearray | memoryview) -> bytes:
 
 
 def hash_of_id(workflow_id: str) -> int:
-    """Return what is kept of the ID of runs that are gone: 63 bits, which SQLite takes."""
+    """Return the hash that is kept for an ID whose runs are deleted: 63 bits, to fit SQLite."""
     return int.from_bytes(blake2b(workflow_id.encode(), digest_size=8).digest()) >> 1
 
 
 def shard_of(workflow_id: str, shard_count: int) -> int:
-    """Return the shard that owns a workflow ID: blake2b-64 of its UTF-8 bytes, modulo."""
+    """Return the shard of a workflow ID: the BLAKE2b-64 of its UTF-8 bytes, modulo the count."""
     digest = blake2b(workflow_id.encode(), digest_size=8).digest()
     return int.from_bytes(digest, "little") % shard_count

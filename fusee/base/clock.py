@@ -1,15 +1,15 @@
-"""Where time comes from. Nothing below the `io` floor reads a clock; it is handed one."""
+"""The clock interface. Code below the `io` layer never reads the system's clock itself."""
 
 from __future__ import annotations
 
 from typing import Final, Protocol
 
 FOREVER_NS: Final = 1 << 62
-"""A monotonic time that never comes: alone, a node always has proof of its quorum."""
+"""A monotonic time that never comes. A standalone node's proof of quorum expires then."""
 
 
 class Clock(Protocol):
-    """A source of time; the real one is `fusee.io.host.clock`, simulators bring their own."""
+    """A source of time. The real one is in `fusee.io.host.clock`; simulators supply their own."""
 
     def wall_us(self) -> int:
         """Microseconds since 1970 by the wall clock, which may step back."""

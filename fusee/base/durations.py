@@ -1,13 +1,13 @@
-"""Durations and instants as users write them, as whole microseconds inside.
+"""Convert the durations and instants that users write to whole microseconds.
 
-Text is read in two steps. The compact form, "1h30m", is all that the first release accepted. What
-is not compact may be another spelling: "90 min", "PT1H30M", "1:30:00" or a number of seconds. The
-code of a run that began below format level 3 may have caught the error for such a spelling, so it
-keeps getting that error, live and on replay.
+Text is parsed in two steps. The compact form, "1h30m", is all that the first release accepted. Any
+other text may be another spelling: "90 min", "PT1H30M", "1:30:00" or a number of seconds. The code
+of a run that began below format level 3 may have caught the error for such a spelling, so it keeps
+getting that error, live and on replay.
 
-A negative duration is no wait at all, since `deadline - now` is negative when the
-deadline has passed. NaN and infinity are refused: "no limit" is `None`, where a call
-takes it. A naive datetime is refused: it means another instant on another machine.
+A negative duration counts as zero, since `deadline - now` is negative once the deadline has passed.
+NaN and infinity are refused; calls that allow "no limit" take `None` for it. A naive datetime is
+refused, because it means a different instant on a machine in another time zone.
 """
 
 from __future__ import annotations
@@ -79,9 +79,9 @@ _NO_FIXED_LENGTH = 'months and years have no fixed length; write days, such as "
 
 
 def to_us(value: str | timedelta | float) -> int:
-    """Return a duration in whole microseconds; negative ones are 0.
+    """Return a duration in whole microseconds. A negative duration becomes 0.
 
-    Raises `ValueError` for what is no duration or ends after the year 9999 from any start.
+    Raises `ValueError` if the value is not a duration, or would end after the year 9999.
     """
     if isinstance(value, str):
         exact = _parse_compact(value)
@@ -107,7 +107,7 @@ def seconds(value: str | timedelta | float) -> float:
     return to_us(value) / 1_000_000
 
 
-@lru_cache(maxsize=256)  # Code says the same few again and again, above all when it is replayed.
+@lru_cache(maxsize=256)  # Workflows repeat a few durations, especially during replay.
 def _parse_compact(text: str) -> int | None:
     rest = text.strip() if len(text) <= _TEXT_MAX else ""
     negative = rest.startswith("-")
@@ -117,7 +117,7 @@ def _parse_compact(text: str) -> int | None:
     last = math.inf
     while match := _PART.match(rest, position):
         size = _UNITS_US[match[2]]
-        if size >= last:  # "1m1h" and "1m1m" are more likely slips than meant
+        if size >= last:  # "1m1h" and "1m1m" are probably typos.
             break
         total += Fraction(match[1]) * size
         position = match.end()
@@ -197,8 +197,8 @@ def instant_us(value: datetime) -> int:
 
 
 def instant(at_us: int) -> datetime:
-    """Return microseconds since 1970 as a datetime in UTC: the first or last one for any beyond.
+    """Convert microseconds since 1970 to a UTC datetime, clamped to the range of `datetime`.
 
-    A datetime with another offset from UTC may be such a moment.
+    A valid datetime in another time zone can lie outside that range in UTC.
     """
     return _EPOCH + timedelta(microseconds=max(EARLIEST_US, min(at_us, LATEST_US)))

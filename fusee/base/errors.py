@@ -1,16 +1,18 @@
-"""Every error a user of Fusee can meet. Each says what happened and what to do about it.
+"""The exceptions that Fusee raises. Each message says what happened and what to do about it.
 
     FuseeError
-    ├─ EngineError     the engine or its directory
-    ├─ StartError      a start was refused; nothing was appended
-    ├─ WorkflowError   a run ended, or is not there
+    ├─ EngineError     a problem with the engine or its directory
+    ├─ StartError      a start was refused, and nothing was recorded
+    ├─ WorkflowError   a run has no result, or does not exist
     ├─ StepError       a step ended without a result
-    ├─ MessageError    a signal or query
-    ├─ BadQuery        a question for runs that cannot be asked
-    ├─ PayloadError    a value could not become bytes, or bytes a value
-    └─ CodeError       workflow code did something replay cannot follow
+    ├─ MessageError    a signal or query failed
+    ├─ BadQuery        a search query is invalid
+    ├─ PayloadError    a value could not be encoded or decoded
+    └─ CodeError       workflow code did something that cannot be replayed
 
-`NonRetryable` and `RetryAfter` are raised by users.
+Step functions raise `NonRetryable` and `RetryAfter` to control retries.
+
+Journals store these classes as `fusee.base.errors:Name`. Never move or rename one.
 """
 
 from __future__ import annotations
@@ -25,20 +27,21 @@ if TYPE_CHECKING:
 
 
 class FuseeError(Exception):
-    """Base of every error that Fusee raises."""
+    """The base class of every error that Fusee raises."""
 
 
 # ---------------------------------------------------------------- engine
 
 
 class EngineError(FuseeError):
-    """The engine or its directory cannot do what was asked."""
+    """The engine or its data directory cannot serve the request."""
 
 
 class EngineStopped(EngineError):
-    """The engine has stopped; what was not acknowledged may or may not have happened.
+    """The engine has stopped. A call that was not acknowledged may or may not have taken effect.
 
-    `cause` is the failure that stopped it, None after an ordinary close.
+    Attributes:
+        cause: The failure that stopped the engine, or None after a normal close.
     """
 
     def __init__(
@@ -49,7 +52,12 @@ class EngineStopped(EngineError):
 
 
 class DirectoryLocked(EngineError):
-    """Another process has the directory open."""
+    """Another process has the data directory open.
+
+    Attributes:
+        pid: The ID of that process, or 0 if it is unknown.
+        host: The name of its host, or an empty string if it is unknown.
+    """
 
     def __init__(self, message: str, pid: int = 0, host: str = "") -> None:
         super().__init__(message)
@@ -58,17 +66,18 @@ class DirectoryLocked(EngineError):
 
 
 class ConfigError(EngineError, ValueError):
-    """The configuration is wrong; the message names the line or the variable, and the fix."""
+    """The configuration is invalid. The message names the line or variable, and the fix."""
 
 
 class DirectoryRefused(EngineError):
-    """The path cannot be opened as a Fusee directory; the message says why and what to do."""
+    """The path cannot be opened as a data directory. The message says why, and what to do."""
 
 
 class AcknowledgedDataLost(EngineError):
-    """The log proves that data acknowledged earlier is gone or damaged; nothing was opened.
+    """The log shows that acknowledged data is missing or damaged, so the engine did not open.
 
-    `positions` names each place as "segment file, byte offset, op".
+    Attributes:
+        positions: The segment file, byte offset and op number of each affected place.
     """
 
     def __init__(self, message: str, positions: Sequence[str] = ()) -> None:
@@ -77,15 +86,15 @@ class AcknowledgedDataLost(EngineError):
 
 
 class RunStoreDamaged(EngineError):
-    """The run store holds something other than what was written; it is not used any more.
+    """The run store is corrupt, and the engine has stopped using it.
 
-    The log is the truth: where it reaches back to its first batch, the next open builds the store
-    anew. The message says which run, or which file.
+    The message names the affected run or file. If the log still reaches back to its first batch,
+    the next open rebuilds the store from the log.
     """
 
 
 class StorageFull(EngineError):
-    """The disk is nearly full: runs in progress may finish, new ones are refused."""
+    """The disk is nearly full. Runs in progress may finish, but new runs are refused."""
 
 
 class ForkedEngine(EngineError):
@@ -93,11 +102,15 @@ class ForkedEngine(EngineError):
 
 
 class Overloaded(EngineError):
-    """Too much is waiting for the disk; nothing was appended, try again later."""
+    """Too much work is waiting for the disk. Nothing was recorded; try again later."""
 
 
 class NotPrimary(EngineError):
-    """Another replica leads, or none does yet; `primary` is its slot, None where nobody knows."""
+    """This replica is not the primary.
+
+    Attributes:
+        primary: The primary's slot, or None if there is no known primary.
+    """
 
     def __init__(self, message: str, primary: int | None = None) -> None:
         super().__init__(message)
@@ -105,15 +118,24 @@ class NotPrimary(EngineError):
 
 
 class NotInitialised(EngineError):
-    """This replica belongs to no group yet, and did not for as long as the call could wait."""
+    """This replica belongs to no group, and did not join one before the call timed out.
+
+    Create the group with `fusee cluster init`.
+    """
 
 
 class NoQuorum(EngineError):
-    """No primary answered in time, or this replica was replaced; nothing was done."""
+    """No primary answered in time, or this replica was replaced. The call had no effect."""
 
 
 class OutcomeUnknown(EngineError):
-    """The call may or may not have taken effect; repeat it with the same `request_id`."""
+    """The call may or may not have taken effect.
+
+    Repeat it with the same request or signal ID, and it is applied at most once.
+
+    Attributes:
+        request_id: The ID to use for the retry.
+    """
 
     def __init__(self, message: str, request_id: str) -> None:
         super().__init__(message)
@@ -124,7 +146,7 @@ class OutcomeUnknown(EngineError):
 
 
 class StartError(FuseeError):
-    """A start was refused; nothing was appended."""
+    """A start was refused, and nothing was recorded."""
 
 
 class UnknownWorkflow(StartError):
@@ -132,7 +154,11 @@ class UnknownWorkflow(StartError):
 
 
 class AlreadyRunning(StartError):
-    """A run with this ID is open. `run` is its handle."""
+    """A run with this ID is still open.
+
+    Attributes:
+        run: The handle of the open run.
+    """
 
     def __init__(self, message: str, run: Any = None) -> None:
         super().__init__(message)
@@ -140,7 +166,11 @@ class AlreadyRunning(StartError):
 
 
 class AlreadyFinished(StartError):
-    """A run with this ID has finished and the reuse policy forbids another. `run` is its handle."""
+    """A run with this ID has finished, and the reuse policy forbids another.
+
+    Attributes:
+        run: The handle of the finished run.
+    """
 
     def __init__(self, message: str, run: Any = None) -> None:
         super().__init__(message)
@@ -148,18 +178,22 @@ class AlreadyFinished(StartError):
 
 
 class PayloadMismatch(StartError):
-    """Arguments do not fit the registered signature."""
+    """The arguments of a start do not match the workflow's registered signature."""
 
 
 # ---------------------------------------------------------------- workflow
 
 
 class WorkflowError(FuseeError):
-    """A run ended without a result, or is not there."""
+    """A run has no result, does not exist, or is in the wrong state for the call."""
 
 
 class RunNotFound(WorkflowError):
-    """No run has this ID, or not any more: `gone` is the ordinal of one that was there, else 0."""
+    """No such run exists. It was never started, or it was deleted.
+
+    Attributes:
+        gone: The number of the deleted run, or 0 if none is known.
+    """
 
     def __init__(self, message: str, gone: int = 0) -> None:
         super().__init__(message)
@@ -167,15 +201,15 @@ class RunNotFound(WorkflowError):
 
 
 class StillRunning(WorkflowError):
-    """The run is open, or needed by one that is; only what has ended can be deleted."""
+    """The run cannot be deleted, because it is open or an open run needs it."""
 
 
 class WorkflowFinished(WorkflowError):
-    """The run has finished; it takes no more messages."""
+    """The run has finished, and accepts no more signals."""
 
 
 class WorkflowFailed(WorkflowError):
-    """The workflow raised; `__cause__` is its exception, rebuilt."""
+    """The workflow raised an exception. `__cause__` is that exception, rebuilt from the journal."""
 
 
 class WorkflowCancelled(WorkflowError):
@@ -183,7 +217,7 @@ class WorkflowCancelled(WorkflowError):
 
 
 class WorkflowTerminated(WorkflowError):
-    """The run was terminated; none of its code ran for it."""
+    """The run was terminated, without giving its code a chance to clean up."""
 
 
 class WorkflowTimedOut(WorkflowError, TimeoutError):
@@ -191,7 +225,11 @@ class WorkflowTimedOut(WorkflowError, TimeoutError):
 
 
 class RunHeld(WorkflowError):
-    """The run cannot move until something changes; `reason` is one of the words of `describe()`."""
+    """The run is held: it cannot continue until an operator fixes the cause.
+
+    Attributes:
+        reason: The cause, as in the `held` field of `describe()`.
+    """
 
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)
@@ -206,9 +244,11 @@ class StepError(FuseeError):
 
 
 class StepFailed(StepError):
-    """A step raised an exception whose class cannot be rebuilt here.
+    """A step raised an exception whose class cannot be rebuilt in this process.
 
-    `type` is the class as "module:qualname", `message` its text.
+    Attributes:
+        type: The original class, as "module:qualname".
+        message: The text of the original exception.
     """
 
     def __init__(self, message: str, type: str = "") -> None:
@@ -218,7 +258,12 @@ class StepFailed(StepError):
 
 
 class RetriesExhausted(StepError):
-    """The last attempt that the Retry allowed has failed. `last` is its exception."""
+    """The last attempt that a step's `Retry` policy allows has failed.
+
+    Attributes:
+        attempts: The number of attempts that were made.
+        last: The exception of the last attempt.
+    """
 
     def __init__(self, message: str, attempts: int = 0, last: BaseException | None = None) -> None:
         super().__init__(message)
@@ -231,7 +276,11 @@ class StepTimeout(StepError, TimeoutError):
 
 
 class StepCancelled(StepError):
-    """A step was cancelled; with `spontaneous` it raised CancelledError though nobody asked."""
+    """A step was cancelled.
+
+    Attributes:
+        spontaneous: True if the step raised `CancelledError` although Fusee did not cancel it.
+    """
 
     def __init__(self, message: str, spontaneous: bool = False) -> None:
         super().__init__(message)
@@ -246,7 +295,11 @@ class MessageError(FuseeError):
 
 
 class UnknownHandler(MessageError):
-    """The run has no handler of this name. `known` lists those it has."""
+    """The run has no handler with this name.
+
+    Attributes:
+        known: The names of the handlers that it has.
+    """
 
     def __init__(self, message: str, known: Sequence[str] = ()) -> None:
         super().__init__(message)
@@ -265,9 +318,10 @@ class Backlogged(MessageError):
 
 
 class BadQuery(FuseeError, ValueError):
-    """A query for runs, or the cursor that goes on with one, does not make sense.
+    """A search query or its cursor is invalid. The message points to the mistake.
 
-    The message shows the place; `at` is its offset in the query.
+    Attributes:
+        at: The offset of the mistake in the query.
     """
 
     def __init__(self, message: str, at: int = 0) -> None:
@@ -279,19 +333,25 @@ class BadQuery(FuseeError, ValueError):
 
 
 class PayloadError(FuseeError):
-    """A value could not become bytes, or bytes a value."""
+    """A value could not be encoded as a payload, or a payload could not be decoded."""
 
 
 class EncodeError(PayloadError, TypeError):
-    """A value cannot be written as a payload; the message names the fix."""
+    """A value cannot be encoded as a payload. The message names the fix."""
 
 
 class DecodeError(PayloadError, ValueError):
-    """A payload does not fit the type it is read as."""
+    """A payload does not match the type that it is decoded as."""
 
 
 class PayloadTooLarge(PayloadError):
-    """A payload is over the limit. Sizes are in bytes; `where` says which value."""
+    """A payload is over the size limit.
+
+    Attributes:
+        size: The payload's size in bytes.
+        limit: The limit in bytes.
+        where: A description of the value that is too large.
+    """
 
     def __init__(self, message: str, size: int = 0, limit: int = 0, where: str = "") -> None:
         super().__init__(message)
@@ -304,11 +364,18 @@ class PayloadTooLarge(PayloadError):
 
 
 class CodeError(FuseeError):
-    """Workflow code did something that replay cannot follow."""
+    """Workflow code did something that cannot be replayed."""
 
 
 class NonDeterminism(CodeError):
-    """The code called another operation than the journal recorded at this position."""
+    """During replay, the code called a different operation than the journal recorded.
+
+    Attributes:
+        position: The operation's position in the journal.
+        recorded: The operation that the journal recorded.
+        called: The operation that the code called.
+        source: The location of the call in the code, if known.
+    """
 
     def __init__(
         self,
@@ -326,7 +393,7 @@ class NonDeterminism(CodeError):
 
 
 class IllegalInWorkflow(CodeError):
-    """Workflow code used something that belongs into a step: a socket, a thread, a process."""
+    """Workflow code used something that belongs in a step, such as a socket, thread or process."""
 
 
 class ReadOnlyViolation(CodeError):
@@ -334,7 +401,11 @@ class ReadOnlyViolation(CodeError):
 
 
 class PendingAtContinue(CodeError):
-    """A run cannot continue as a new one while steps of it are under way. `steps` names them."""
+    """A run cannot continue as new while some of its steps are still running.
+
+    Attributes:
+        steps: The names of those steps.
+    """
 
     def __init__(self, message: str, steps: Sequence[str] = ()) -> None:
         super().__init__(message)
@@ -345,14 +416,20 @@ class PendingAtContinue(CodeError):
 
 
 class NonRetryable(Exception):
-    """Raise this, or a subclass, in a step to say that another attempt is useless."""
+    """Raise this, or a subclass, in a step to fail the step without further attempts."""
 
 
 class RetryAfter(Exception):
-    """Raise this in a step to set the delay before the next attempt: 30, "30s" or a timedelta.
+    """Raise this in a step to set the delay before the next attempt.
 
-    Raises `ValueError` for what is no duration, which then is the error of the attempt: what a
-    server says may be anything.
+    Args:
+        delay: The delay, as seconds, a timedelta or a string such as "30s". The attribute `delay`
+            holds it in seconds.
+        message: The error's text. The default states the delay.
+
+    Raises:
+        ValueError: `delay` is not a duration, for example because it came from a malformed header.
+            The attempt then fails with this error instead.
     """
 
     def __init__(self, delay: str | timedelta | float, message: str = "") -> None:

@@ -1,6 +1,6 @@
-"""Writing to an exception of a user's class, which may refuse it: a frozen dataclass does.
+"""Set attributes on a user's exception, even if its class forbids it, as a frozen dataclass does.
 
-Python itself sets the cause, the context and the traceback without asking the class. So do we.
+Python itself bypasses the class in the same way to set the cause, context and traceback.
 """
 
 from __future__ import annotations
@@ -9,13 +9,13 @@ from contextlib import suppress
 
 
 def assign(error: BaseException, name: str, value: object) -> None:
-    """Set an attribute past the `__setattr__` of the class, unless it is read-only (UC-2)."""
+    """Set an attribute, bypassing the class's `__setattr__`. Skip a read-only one (UC-2)."""
     with suppress(AttributeError):
         object.__setattr__(error, name, value)
 
 
 def add_note(error: BaseException, note: str) -> None:
-    """Do as `error.add_note`, which assigns the list of notes through the class (UC-2)."""
+    """Like `error.add_note`, but bypass the class's `__setattr__` (UC-2)."""
     with suppress(Exception):  # `__notes__` may be anything, and a note is not worth an error.
         if not hasattr(error, "__notes__"):
             assign(error, "__notes__", [])

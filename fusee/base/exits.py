@@ -1,8 +1,9 @@
-"""`sys.exit()` in workflow code ends the run, a signal whose handler exits ends the process.
+"""Distinguish `sys.exit()` in user code from an exit in a signal handler.
 
-Both come out of the code as SystemExit. If the first ended the process too, it would do so again
-whenever the run is replayed, and nobody could open the engine any more. Python calls a handler
-with the frame that it interrupts; nobody else gets the frame of his caller.
+Both raise `SystemExit` in the user's code. The first must end only the run: if it ended the
+process, it would do so on every replay, and the engine could never be opened again. The second must
+end the process. A signal handler is recognised by its arguments, because Python passes it the frame
+that it interrupted, and ordinary functions do not receive their caller's frame.
 """
 
 from __future__ import annotations
@@ -11,14 +12,14 @@ from typing import Any, cast
 
 
 def came_by_signal(error: BaseException) -> bool:
-    """Tell whether the handler of a signal raised an error, wherever the code was."""
+    """Return whether a signal handler raised this error."""
     trace = error.__traceback__
     interrupted: Any = None
     while trace is not None:
         frame = trace.tb_frame
         if interrupted is not None:
             for value in frame.f_locals.values():
-                # Those of `def handler(*args)` are a tuple.
+                # A `def handler(*args)` has the frame inside a tuple.
                 is_many = type(value) is tuple
                 if any(one is interrupted for one in cast("Any", value if is_many else (value,))):
                     return True
@@ -27,10 +28,10 @@ def came_by_signal(error: BaseException) -> bool:
 
 
 def pass_on_exit(error: BaseException) -> None:
-    """Raise again what came out of a user's code if it is to end the process (UC-1).
+    """Re-raise an exception from user code if it should end the process (UC-1).
 
-    All else is the error of whom the code was called for, also what is no `Exception`: a
-    `CancelledError` needs no more than `result()` of something that was cancelled.
+    Any other exception is a failure of the operation that called the code, even if it is not an
+    `Exception`. For example, calling `result()` on a cancelled future raises `CancelledError`.
     """
     if isinstance(error, KeyboardInterrupt):
         raise error

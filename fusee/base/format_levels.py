@@ -34,7 +34,7 @@ class FormatLevel(IntEnum):
     FORWARDED_OUTCOMES = 2
     """A deposed primary sends the outcomes of finished steps to its successor."""
     PRIMARY_HEAD = 2
-    """A primary tells a member that connects how far it has ordered, which ends doubts (H-12)."""
+    """A primary reports its head op to a connecting member, to settle uncertain ops (H-12)."""
     START_CONTEXT = 2
     """A start carries its workflow's retention, and its caller's trace context."""
     INPUT_DELTAS = 3

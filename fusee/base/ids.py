@@ -1,6 +1,6 @@
-"""Numbers that must not be mixed up, each a type of its own.
+"""Distinct types for numbers that must not be mixed up.
 
-The words are those of the glossary in docs/internals/words.md.
+docs/internals/words.md defines the terms.
 """
 
 from __future__ import annotations
@@ -8,25 +8,25 @@ from __future__ import annotations
 from typing import NewType
 
 OpNumber = NewType("OpNumber", int)
-"""Number of a batch in the log, dense from 1, across views and epochs; 0 is "before the first"."""
+"""A batch's number in the log: consecutive from 1 across views and epochs. 0 means none."""
 
 View = NewType("View", int)
-"""Numbered reign of one primary over the group; never reset, never reused."""
+"""The number of one primary's term. It is never reset or reused."""
 
 Epoch = NewType("Epoch", int)
-"""Number of a configuration of the group, one more for every committed change of members."""
+"""The number of a group's configuration. Every committed reconfiguration increments it."""
 
 Ticket = NewType("Ticket", int)
-"""Number of an atomic group of records, dense from 1 within a reign; 0 depends on nothing."""
+"""The number of an appended record group: consecutive from 1 within a reign. 0 means none."""
 
 Reign = NewType("Reign", int)
-"""The time this process leads one view; equal to that view's number."""
+"""The period in which this process is the primary of one view, named by that view's number."""
 
 Ordinal = NewType("Ordinal", int)
-"""Number of a run among all runs of one workflow ID, from 1, never reused."""
+"""A run's number among all runs of its workflow ID. It starts at 1 and is never reused."""
 
 ShardId = NewType("ShardId", int)
 """Number of a shard, 0 up to the shard count kept in the superblock."""
 
 BatchHash = NewType("BatchHash", bytes)
-"""blake2b-128 of a batch; with its op number the identity of a batch everywhere."""
+"""The BLAKE2b-128 of a batch. With the op number, it identifies the batch on every replica."""

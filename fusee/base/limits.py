@@ -1,7 +1,4 @@
-"""Every bound of the system, in one place, with the relations between them asserted.
-
-A queue, frame, payload or retry without a bound here is a latency bug with a date.
-"""
+"""The bounds of every queue, frame, payload and retry, with assertions of their relations."""
 
 from __future__ import annotations
 
@@ -15,60 +12,60 @@ SEGMENT_SIZE_FIRST = 4 * MIB
 SEGMENT_SIZE = 64 * MIB
 LOG_KEPT_BYTES = 512 * MIB
 STORAGE_RESERVE_BYTES = 2 * SEGMENT_SIZE + 64 * MIB
-"""With less free space than this new work is refused, so that runs in progress can finish."""
+"""With less free space, new work is refused so that runs in progress can finish."""
 BATCH_CLOSE_BYTES = 1 * MIB
-"""A batch is closed before it would grow past this; one larger group is alone in its batch."""
+"""A batch is closed before it exceeds this size. A larger record group gets its own batch."""
 GROUP_BYTES_MAX = 6 * MIB
-"""Largest atomic group: one payload of the largest size, and what the engine adds to it."""
+"""The largest record group: one payload of the maximum size, plus the engine's overhead."""
 FRAME_BYTES_MAX = 8 * MIB
 SHARD_COUNT = 64
 WRITES_IN_FLIGHT_MAX = 2
 BRACKET_WRITE_BYTES = 1 * MIB
-"""Frames of one bracket are written together up to this size."""
+"""The frames of one bracket are combined into writes of up to this size."""
 
-# The undecided window
+# The window of uncommitted batches
 WINDOW_BATCHES_MAX = 64
 WINDOW_BYTES_MAX = 16 * MIB
 STOP_STEPS_BYTES = 32 * MIB
 WEIGHED_BYTES_MIN = 16 * KIB
-"""From this size on a group or a result is weighed at once; smaller ones when they are written."""
+"""A record group or result of this size is counted at once; a smaller one when it is written."""
 WAITING_CALLS_MAX = 10_000
 DECIDED_BATCHES_MAX = 1024
-"""So many decided batches, of `WINDOW_BYTES_MAX` at most, stay in memory for who reads them."""
+"""The most committed batches cached in memory. `WINDOW_BYTES_MAX` limits their total size."""
 VIEW_CHANGES_KEPT_MAX = 64
-"""So many changes of the primary are remembered for operators."""
+"""The length of the view history that a replica keeps for operators."""
 
 # The run store
 STORE_QUEUE_BYTES_MAX = 32 * MIB
-"""Committed batches that wait in memory to be applied; what comes on top is read from the log."""
+"""The committed batches queued in memory for the store. Any excess is read back from the log."""
 STORE_TRANSACTION_BYTES = 4 * MIB
-"""No more batches are applied in one transaction, but at least one."""
+"""The batch bytes that one transaction applies. It always applies at least one batch."""
 STORE_BEHIND_BYTES_MAX = 256 * MIB
 STORE_BEHIND_S_MAX = 30.0
-"""With a store so far behind the log, new work waits (RS-10)."""
+"""If the store lags behind the log by this many bytes or seconds, new work waits (RS-10)."""
 STORE_STUCK_S = 5.0
-"""If then no transaction succeeds for so long, it is stuck (RS-24)."""
+"""If a lagging store then completes no transaction for this long, it is stuck (RS-24)."""
 
-# What users hand in
+# User input
 ID_BYTES_MAX = 512
 NAME_BYTES_MAX = 256
 ORDINAL_MAX = 2**53
-"""Runs of one ID are counted from 1, and no further than every reader of JSON can."""
+"""The highest run number of an ID. Every JSON parser can represent it exactly."""
 PAYLOAD_BYTES_MAX = 4 * MIB
 PAYLOAD_BYTES_WARN = 256 * KIB
 UNREAD_SIGNALS_MAX = 10_000
 UNREAD_SIGNALS_BYTES_MAX = 64 * MIB
 SIGNALS_KNOWN_MAX = 10_000
-"""So many signals that were read are still known to the runs that continue their reader."""
+"""How many IDs of consumed signals a continued run inherits for deduplication."""
 OPERATIONS_MAX = 100_000
 JOURNAL_BYTES_MAX = 256 * MIB
-"""What the operations of one run may hold, inputs and outcomes together."""
+"""The total size of the inputs and outcomes in one run's journal."""
 OPERATIONS_ENOUGH = 10_000
 JOURNAL_BYTES_ENOUGH = 16 * MIB
-"""From one of these on a run should continue as a new one: what it has done is replayed."""
+"""At either of these thresholds a run should continue as new, to keep its replay short."""
 OPERATIONS_MAX_MIN = 2 * OPERATIONS_ENOUGH
 JOURNAL_BYTES_MAX_MIN = 2 * JOURNAL_BYTES_ENOUGH
-"""The least that an engine may allow: a run is told to continue well before it is held."""
+"""The lowest configurable limits, so that a run is advised to continue well before it is held."""
 JOURNAL_WARN_PERCENTS = (50, 75, 90)
 """A run logs a warning when its journal reaches each of these shares of a limit."""
 STEP_INPUT_BYTES_WARN = PAYLOAD_BYTES_MAX // 2
@@ -83,21 +80,24 @@ ERROR_TEXT_BYTES_MAX = 64 * KIB
 TRACEBACK_BYTES_MAX = 32 * KIB
 ERROR_CHAIN_MAX = 8
 
-# Finding runs
+# Search
 ATTRIBUTES_MAX = 64
 ATTRIBUTE_BYTES_MAX = 2 * KIB
 QUERY_BYTES_MAX = 16 * KIB
 PAGE_RUNS_MAX = 1_000
-"""So many runs of a list come at a time."""
+"""The most runs in one page of a list."""
 QUERY_CONDITIONS_MAX = 100
 TREE_RUNS_MAX = 200
-"""So many runs are in one tree, and so many IDs that one run has sent signals to."""
+"""The most runs in one tree, and the most signalled IDs that are reported for one run."""
 SEARCHES_MAX = 100
-"""So many queries for runs wait or are answered at a time."""
+"""The most searches that may be queued or running at a time."""
 COMMIT_TRIES_MAX = 100
-"""So often a query that is broken off tries to end its transaction."""
+"""How often an interrupted search tries to end its transaction."""
 QUERY_DEPTH_MAX = 20
-"""SQLite's parser has 100 places. A level takes one, and a test of `started` about half of them."""
+"""The deepest nesting of a query.
+
+SQLite's parser stack has 100 entries. Each level takes one, and a test of `started` about 50.
+"""
 
 # The runtime
 TURNS_PER_ITERATION_MAX = 64
@@ -106,19 +106,19 @@ SYNC_THREADS_MAX = 32
 SYNC_STEPS_WAITING_MAX = 10_000
 
 MEMORY_BYTES = 512 * MIB
-"""What runs may take in memory, if nobody says otherwise: some 50,000 that wait."""
+"""The default memory budget for runs, enough for about 50,000 waiting runs."""
 
 BLOCKED_AFTER_S = 2.0
-"""A turn that takes longer is said to block the application's loop."""
+"""A turn that takes longer is reported as blocking the application's loop."""
 BLOCKED_AFTER_S_MIN = 0.01
-"""Looking at turns more often than this would itself cost turns."""
+"""The lowest configurable value. Checking more often would itself slow the turns down."""
 BLOCKED_TURNS_MAX = 5
-"""So many such turns hold their run."""
+"""A run is held after this many blocking turns."""
 
 # The admin socket
 WIRE_FRAME_BYTES_MAX = 8 * MIB
 WIRE_PART_BYTES_MAX = 1 * MIB
-"""Answers are cut into parts of this size, so that no frame keeps the loop for long."""
+"""Answers are split into parts of this size, so that no frame blocks the loop for long."""
 TRACE_CONTEXT_BYTES_MAX = 4 * KIB
 """The headers of a caller's trace context, which are stored with each run."""
 ADMIN_ANSWER_BYTES_MAX = 512 * MIB
@@ -126,47 +126,47 @@ ADMIN_CONNECTIONS_MAX = 16
 
 # Health
 HEALTH_CONNECTIONS_MAX = 64
-"""So many connections may be open at a time; of more, the oldest that has not asked goes."""
+"""The most open connections. Beyond it, the oldest that has sent no request is dropped."""
 TRAIL_MARKS_MAX = 64
-"""So many moments are remembered whose commits the engine has not taken in yet."""
+"""The most samples that `ApplyLagTracker` keeps of commits that the engine has not applied."""
 
 # Between replicas
 MEMBERS_MAX = 5
 MEMBER_NAME_BYTES_MAX = 63
-"""One part of a DNS name, which certificates carry."""
+"""The length of a DNS label, because certificates carry the name as one."""
 MEMBER_ADDRESS_BYTES_MAX = 260
-"""A DNS name and a port. Two tables of members fit a superblock, and one a question."""
+"""A DNS name and a port. Two member tables must fit in a superblock, and one in a request."""
 HELLO_BYTES_MAX = 4 * KIB
-"""Nobody who has not been let in makes a replica keep more than this."""
+"""The most bytes that a replica buffers for a connection that it has not admitted yet."""
 SILENCE_NS_MIN = 150_000_000
 """The shortest silence timeout that can be configured. The first release had it as a constant."""
 SILENCE_NS_MAX = 3_600_000_000_000
 """The longest one, with or without back-off."""
 HANDOVER_GRACE_S = 2.0
-"""So long functions may take to end before the lead is handed over, if nobody says otherwise."""
+"""The default time for running step functions to finish before a handover."""
 HANDOVER_SETTLE_S = 0.5
-"""So much longer than its functions an engine has for a handover; then its node goes ahead."""
+"""The engine's extra time for a handover after the grace period. Then the node proceeds anyway."""
 STRANGERS_MAX = 64
-"""So many connections may be without a hello at a time; the oldest of more is hung up on."""
+"""The most connections that have not sent a hello yet. Beyond it, the oldest is dropped."""
 HANDSHAKES_MAX = 64
-"""So many may be within a TLS handshake, before that; again the oldest of more goes."""
+"""The most connections in a TLS handshake. Beyond it, the oldest is dropped."""
 CALLS_AWAY_MAX = 1_000
-"""So many calls of one replica are on their way to the primary, and so many bytes of them."""
+"""The most calls that a replica may be forwarding to the primary. The next limit is their size."""
 CALLS_AWAY_BYTES_MAX = 16 * MIB
 ANSWER_PART_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 4 * KIB
-"""A larger answer of one replica to another comes in parts, up to `ADMIN_ANSWER_BYTES_MAX`."""
+"""A larger answer between replicas is sent in parts, up to `ADMIN_ANSWER_BYTES_MAX` in all."""
 FORWARDED_OUTCOMES_MAX = 10_000
-"""So many step outcomes of a deposed primary wait for its successor, and so many bytes of them."""
+"""The most step outcomes that a deposed primary holds for its successor. Their size follows."""
 FORWARDED_BYTES_MAX = 64 * MIB
 VISITS_MAX = 32
-"""So many operators' commands are answered at a time."""
+"""The most operator connections that a replica serves at a time."""
 PEER_QUEUE_BYTES_MAX = 16 * MIB
-"""What waits for a peer that takes no bytes. One message always finds room."""
+"""The most bytes queued for a peer that is not reading. One message is always accepted."""
 CALLS_HEARD_BYTES_MAX = 16 * MIB
-"""What one peer's application has said and ours has not taken: then nothing more is read."""
+"""Reading from a peer pauses when this many bytes of its calls are waiting for the engine."""
 CALLS_HEARD_ONCE_MAX = 64
 CALLS_HEARD_ONCE_BYTES_MAX = 1 * MIB
-"""After so much the application's loop turns to something else in between."""
+"""After handling this many forwarded calls or bytes, the application's loop runs other work."""
 
 assert BLOCK_SIZE % UNIT_SIZE == 0
 assert SEGMENT_SIZE_FIRST % BLOCK_SIZE == 0

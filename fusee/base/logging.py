@@ -1,9 +1,8 @@
-"""Loggers that never fail whoever logs, and whose lines cannot be forged by the text in them.
+"""Loggers that never raise, and whose lines cannot be forged by the text in them.
 
-A handler or a filter of the application may raise: its log server is away, or it expects other
-arguments. What follows a line here is a gate that opens or a result that is recorded, and a run
-would wait for that for ever. So such an error is told on stderr, as logging does with the errors
-that handlers notice themselves.
+An application's handler or filter may raise, for example because its log server is down. The code
+after a log call may open a gate or record a result, and a run would wait forever if it were
+skipped. Such an error is therefore printed on stderr, as `logging` does with errors in `emit`.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ class _Unfailing(_Adapter):
     def log(self, level: int, msg: object, *args: Any, **kwargs: Any) -> None:
         """Write a line; all other methods call this one."""
         try:
-            kwargs.setdefault("stacklevel", 2)  # Behind this frame is who logs.
+            kwargs.setdefault("stacklevel", 2)  # Report the caller's location, not this frame.
             self.logger.log(level, msg, *args, **kwargs)
         except BaseException as raised:
             pass_on_exit(raised)
@@ -48,7 +47,7 @@ def _escape_record(record: logging.LogRecord) -> bool:
 
 
 def logger(name: str) -> _Unfailing:
-    """Return the logger of a name."""
+    """Return the safe logger with this name."""
     named = logging.getLogger(name)
     named.addFilter(_escape_record)
     return _Unfailing(named, None)

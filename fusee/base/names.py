@@ -1,7 +1,7 @@
-"""What may name a run, a workflow, a signal, a step.
+"""Validate the names of runs, workflows, signals and steps.
 
-Checked at every entry before anything is appended: an empty ID that got into a log would
-be recovered again and again under IDs of its own.
+Every entry point checks them before anything is appended. An empty ID in the log would be recovered
+again and again, each time under a new ID.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ import re
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, ORDINAL_MAX
 
 LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-"""A cluster's or a replica's name: one part of a DNS name, which is what certificates carry."""
+"""The name of a cluster or replica. It is a DNS label, because certificates carry it."""
 
 
 def check_id(value: str, what: str = "workflow ID", limit: int = ID_BYTES_MAX) -> str:
     """Return the ID. Raises `ValueError` unless it is 1 to 512 bytes, not blank, without NUL."""
     if not isinstance(value, str):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"the {what} is of type {type(value).__name__}; pass a str")
-    # Most are short and ASCII, and isascii, len and find are all this costs then.
+    # Most IDs are short and ASCII, and skip the encoding.
     if not value.isascii() or len(value) > limit:
         try:
             size = len(value.encode())
@@ -45,7 +45,7 @@ def check_name(value: str, what: str = "name") -> str:
 
 
 def check_ordinal(value: int | None) -> int | None:
-    """Return which run of an ID is meant, None for the newest. Raises `ValueError`."""
+    """Validate a run number, where None means the newest run. Raises `ValueError`."""
     if value is not None and (type(value) is not int or not 0 < value <= ORDINAL_MAX):
         raise ValueError(f"ordinal={value!r}: runs of an ID are counted from 1")
     return value

@@ -1,3 +1,3 @@
-"""The release, as every floor may say it."""
+"""The release number, in the lowest layer so that every package can import it."""
 
 __version__ = "0.1.0"

@@ -1,4 +1,4 @@
-"""MODULE:ATTR, as people type it, to workflows."""
+"""Load the workflows that a `MODULE:ATTR` argument names."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FORM = "name it as MODULE:ATTR, for example shop.app:workflows"
 
 
 def load_workflows(target: str) -> list[Workflow[Any, Any]]:
-    """Return the workflows that `target` names. Fails as wrong usage, saying what to do."""
+    """Import and return the workflows that `target` names, or fail with a usage error."""
     module_name, path = split_target(target)
     module = _import(module_name)
     value: Any = module
@@ -34,16 +34,16 @@ def load_workflows(target: str) -> list[Workflow[Any, Any]]:
             return items
     raise _usage(
         f"{target} is {_described(value)}; it must be a function decorated with @fusee.workflow,"
-        f" or a list of such; {_known(module)}"
+        f" or a list of such functions; {_known(module)}"
     )
 
 
 def split_target(target: str) -> tuple[str, str]:
-    """Return module and attribute of what was typed. Fails as wrong usage."""
+    """Split `MODULE:ATTR` into its two parts, or fail with a usage error."""
     module_name, colon, path = target.partition(":")
     if not (module_name and colon and path):
         raise _usage(f"{target!r} names no workflows; {_FORM}")
-    # As `python -m` does: what a project calls its modules is meant from where one stands.
+    # Like `python -m`, look for modules in the working directory.
     if "" not in sys.path:
         sys.path.insert(0, "")
     return module_name, path

@@ -34,9 +34,9 @@ def config() -> None:
 @config.command()
 @config_option
 def check() -> None:
-    """Check the configuration and its certificates without opening the directory.
+    """Check the configuration and its certificates without opening the data directory.
 
-    Ends with 0 if an engine would accept it, and with 2 otherwise.
+    Exits with 0 if an engine would accept the configuration, and with 2 otherwise.
     """
     loaded = loaded_config()
     for warning in loaded.warnings:
@@ -93,7 +93,7 @@ def show(shows_origin: bool, output: str) -> None:
 
 
 def _text_of(value: Any) -> str:
-    """Return a value as its environment variable would have it."""
+    """Format a value in the syntax of its environment variable."""
     if value is None:
         return "-"
     if isinstance(value, bool):

@@ -1,4 +1,4 @@
-"""`fusee disk-check`: what a disk costs a workflow."""
+"""`fusee disk-check`: measure the flush latency of a disk."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from fusee.io.disk_check import check_disk, render
     type=click.IntRange(min=10, max=1_000_000),
     default=1000,
     show_default=True,
-    help="How many writes to measure of each kind.",
+    help="Number of writes to measure with each write method.",
 )
 @output_option
 def disk_check(directory: Path, writes: int, output: str) -> None:
-    """Measure what one durable write costs in DIR, and what an engine there will use.
+    """Measure the latency of a durable write in DIR, and show the write method an engine will use.
 
-    Warns of a file system that may lose flushed data, and leaves nothing behind. Whether a
-    disk keeps what it reported as flushed cannot be found out by software.
+    Warns about a file system that may lose flushed data, and removes its test files. Software
+    cannot check whether a disk really keeps the data that it reports as flushed.
     """
     if not directory.exists():
         raise CommandFailed(
             ExitCode.NOT_FOUND,
-            f"{directory} does not exist; make it first (mkdir -p {directory}) or name one on the"
-            " disk you want to check",
+            f"{directory} does not exist; create it (mkdir -p {directory}) or name a directory on"
+            " the disk you want to check",
         )
     report = check_disk(directory, writes=writes)
     if output == JSON:

@@ -1,4 +1,4 @@
-"""Exit codes, and which error ends a command with which. Documented in docs/cli.md."""
+"""The exit codes, and the mapping from errors to them. See docs/cli.md."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ from fusee.offline.directory import DirectoryChanged, NoFuseeDirectory
 
 
 class ExitCode(IntEnum):
-    """What a command's exit code says."""
+    """The exit codes of the `fusee` command."""
 
     OK = 0
     FAILED = 1
     """The command ran and the answer is negative."""
     USAGE = 2
     DEGRADED = 3
-    """A group does its work, and something is to be done."""
+    """The group is working, but needs an operator's attention."""
     UNAVAILABLE = 4
-    """Nobody can answer now; nothing was changed."""
+    """The request cannot be served now; nothing was changed."""
     REFUSED = 5
     """Refused; nothing was changed."""
     UNKNOWN = 6
-    """It may or may not have happened; the text says how to repeat it safely."""
+    """The change may or may not have been applied; the message says how to retry safely."""
     UNREACHABLE = 7
     """No replica answered at all."""
     NOT_AUTHORISED = 8
@@ -46,7 +46,10 @@ class ExitCode(IntEnum):
 
 
 class CommandFailed(click.ClickException):
-    """Ends a command with a text on stderr and an exit code. `kind` is that of a refusal."""
+    """Ends a command with a message on stderr and an exit code.
+
+    `kind` is the `RefusalKind` if the engine refused the request.
+    """
 
     def __init__(self, code: ExitCode, message: str, kind: str = "") -> None:
         super().__init__(message)
@@ -55,11 +58,11 @@ class CommandFailed(click.ClickException):
         self.exit_code = int(code)  # type: ignore[misc]
 
     def format_message(self) -> str:
-        """Return the text without control characters, but for line breaks."""
+        """Return the message with control characters escaped, except newlines and tabs."""
         return "".join(c if c.isprintable() or c in "\n\t" else repr(c)[1:-1] for c in self.message)
 
     def show(self, file: object = None) -> None:
-        """Print the text. On stderr, so that what a pipe reads is only ever an answer."""
+        """Print the message on stderr, so that stdout carries only results."""
         click.echo(f"fusee: {self.format_message()}", err=True)
 
 
@@ -87,11 +90,11 @@ assert set(_OF_KIND) == set(RefusalKind)
 
 
 def failure_of_refusal(refused: Refused, *, changes: bool) -> CommandFailed:
-    """Return how a command ends that was refused; `changes` says whether it would have written."""
+    """Convert a refusal to a command failure. `changes` is true if the request writes."""
     try:
         code = _OF_KIND[RefusalKind(refused.kind)]
     except ValueError:
-        # A later engine has reasons this command does not know; its text says them.
+        # A newer engine may use a kind that this release does not know. Its text explains it.
         code = ExitCode.REFUSED
     if code is ExitCode.UNKNOWN and not changes:
         code = ExitCode.UNAVAILABLE
@@ -99,7 +102,7 @@ def failure_of_refusal(refused: Refused, *, changes: bool) -> CommandFailed:
 
 
 def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | None:
-    """Return how a command ends that met an error, None for one that is our own bug."""
+    """Convert an error to a command failure. Return None if the error is a bug in Fusee."""
     match error:
         case OwnerLost():
             code = ExitCode.UNKNOWN if changes and error.was_sent else ExitCode.UNAVAILABLE

@@ -1,4 +1,4 @@
-"""`fusee export`: journals to test new code with."""
+"""`fusee export`: copy a sample of journals, to replay them against new code."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from fusee.offline.export import export_sample
     default=1000,
     show_default=True,
     metavar="N",
-    help="At most so many runs, as different as there are.",
+    help="Export at most this many runs, chosen for variety.",
 )
 @dir_option
 @output_option
 def export(target: Path, runs_max: int, directory: Path, output: str) -> None:
     """Write a sample of runs to the new directory TARGET, for `fusee.testing.Replayer`.
 
-    The newest of each workflow, version and position reached come first. The engine's directory is
-    only read, and may be in use.
+    The sample prefers the newest run for each workflow, version and journal position. The engine's
+    directory is only read, and may be in use.
     """
     exported = export_sample(directory, target, runs_max)
     if output == JSON:

@@ -21,9 +21,10 @@ async def run_until_stopped(
     on_open: Callable[[asyncio.Event], Awaitable[None]],
     stop_fd: int | None = None,
 ) -> bool:
-    """Run until SIGINT or SIGTERM; return whether a second request cut the closing short.
+    """Run until SIGINT or SIGTERM. Return whether a second signal interrupted the shutdown.
 
-    `on_open` is awaited once the engine is open. It gets an event that the first request sets.
+    `on_open` is awaited once the engine is open. Its argument is an event that the first stop
+    request sets.
     """
     asked = asyncio.Event()
     closing: asyncio.Task[None] | None = None
@@ -38,7 +39,10 @@ async def run_until_stopped(
         await on_open(asked)
         await asked.wait()
         if running := _count_running_steps(engine):
-            text = f"stopping: {running} step functions still run; again to cut them off"
+            text = (
+                f"stopping: {running} step functions still run; press Ctrl-C again to interrupt"
+                " them"
+            )
             click.echo(text, err=True)
         closing = asyncio.create_task(engine.close())
         try:
@@ -52,4 +56,4 @@ def _count_running_steps(engine: Engine) -> int:
     try:
         return len(engine.life.runner.running)
     except EngineError:
-        return 0  # The replica still waits for its group to be founded.
+        return 0  # The replica is still waiting for `fusee cluster init`.

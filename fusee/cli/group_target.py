@@ -1,4 +1,4 @@
-"""Which replicas a command asks, and what becomes of it when none answers."""
+"""Choose the replicas that a command contacts, and report the failure if none answers."""
 
 from __future__ import annotations
 
@@ -32,51 +32,53 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 class GroupTarget(msgspec.Struct, frozen=True):
-    """Replicas to begin with; whoever answers names the others."""
+    """The group that a command addresses. Any seed that answers reveals the other members."""
 
     seeds: tuple[str, ...]
     tls: Tls | None
     own_name: str = ""
-    """Of the replica whose directory named the others; empty where that was a seed."""
+    """The replica whose directory or configuration supplied the seeds; empty with `--seed`."""
     group_id: bytes = b""
-    """The group that is meant; empty while only its seeds say that."""
+    """The ID of the intended group; empty while only the seeds identify it."""
 
     def look(self) -> GroupView:
-        """Return how the group stands now. Fails with 7 or 8 when nobody answers."""
+        """Poll the group and return its state. Fails with exit code 7 or 8 if none answers."""
         return self.seen(asyncio.run(ask_group(self.seeds, self.tls)))
 
     def seen(self, asked: Sequence[Asked]) -> GroupView:
-        """Return the group of some answers. Fails with 7 or 8 when there is none."""
+        """Evaluate poll results. Fails with exit code 7 or 8 if no member answered."""
         view = self.judged(asked)
         if view is None:
             raise nobody_answers(asked)
         return view
 
     def judged(self, asked: Sequence[Asked], earlier: Sequence[Reply] = ()) -> GroupView | None:
-        """Return the same, None when nobody of the group answered."""
+        """Evaluate poll results. Return None if no member answered."""
         view = judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
-        # A group that is known to be there is not to be founded, whoever answers in its place.
+        # If the group is known to exist, blank replicas at its addresses must not make it look
+        # uninitialised.
         return None if self.group_id and view is not None and not view.is_initialised else view
 
     def of(self, view: GroupView) -> GroupTarget:
-        """Return the group that was seen and no other, to be found though its seeds are lost."""
+        """Return a target pinned to this group's ID, with all its members added as seeds."""
         seeds = tuple(dict.fromkeys((*self.seeds, *(one.address for one in view.replicas))))
         return msgspec.structs.replace(self, seeds=seeds, group_id=view.group_id)
 
 
 def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
-    """Say who was asked, and what to look at."""
+    """Build the failure for a poll that no member answered, with one line per address."""
     silent = [one for one in asked if not isinstance(one, Reply)]
     lines = "".join(f"\n  {_text_of(one)}" for one in asked)
     if any(one.trouble is PollFailure.NOT_AUTHORISED for one in silent):
         return CommandFailed(
             ExitCode.NOT_AUTHORISED,
-            "no replica lets this command in; it needs a certificate of the cluster (--tls-cert)"
-            + lines,
+            "no replica accepts this connection; give a certificate of the cluster with"
+            " --tls-cert, --tls-key and --tls-ca" + lines,
         )
     return CommandFailed(
         ExitCode.UNREACHABLE,
-        f"no replica answers; is its process running, and the address right?{lines}",
+        "no replica answers; check that the processes are running and that the addresses are"
+        f" right{lines}",
     )
 
 
@@ -84,11 +86,11 @@ def _text_of(one: Asked) -> str:
     if not isinstance(one, Reply):
         return one.text
     said = one.standing
-    return f"{said.name} answers at {one.address}, in status {said.status}, and is no member"
+    return f"{said.name} answers at {one.address}, in status {said.status}, and is not a member"
 
 
 def failure_of_call(error: NoAnswer) -> CommandFailed:
-    """Return how a command ends whose one question to a replica was not answered."""
+    """Convert a request that a replica did not answer to a command failure."""
     if error.was_sent:
         code = ExitCode.UNKNOWN
     elif error.trouble is PollFailure.NOT_AUTHORISED:
@@ -99,7 +101,7 @@ def failure_of_call(error: NoAnswer) -> CommandFailed:
 
 
 def no_replica(view: GroupView, name: str) -> CommandFailed:
-    """Say that there is no replica of a name, and which there are."""
+    """Build the failure for an unknown replica name. It lists the known names."""
     known = ", ".join(one.name for one in view.replicas)
     return CommandFailed(
         ExitCode.NOT_FOUND, f"{view.cluster} has no replica {name!r}; it has {known}"
@@ -107,7 +109,7 @@ def no_replica(view: GroupView, name: str) -> CommandFailed:
 
 
 def founded(view: GroupView) -> GroupView:
-    """Return a group that has been initialised. Fails with 4 for another."""
+    """Return `view` if the group is initialised, or fail with exit code 4."""
     if not view.is_initialised:
         raise CommandFailed(
             ExitCode.UNAVAILABLE,
@@ -118,11 +120,11 @@ def founded(view: GroupView) -> GroupView:
 
 
 def group_options(command: F) -> F:
-    """Give a command the options that say which group it is for, as `target`."""
+    """Add the options that select a group, and pass the result to the command as `target`."""
 
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, directory: Path, **kwargs: Any) -> Any:
-        # A directory that was named is meant, whatever group the environment is for.
+        # An explicit --dir takes precedence over seeds from the environment.
         if not target.seeds or (_is_said("directory") and not _is_said("seeds")):
             target = _target_on_this_host(directory, target.tls)
         return command(*args, target=target, **kwargs)
@@ -151,7 +153,7 @@ def _is_said(parameter: str) -> bool:
 
 
 def seeded_options(command: F) -> F:
-    """The same for a command that no directory tells whom to ask; `target` may be of nobody."""
+    """Like `group_options`, but without `--dir`. `target` may have no seeds."""
 
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, **kwargs: Any) -> Any:
@@ -163,7 +165,7 @@ def seeded_options(command: F) -> F:
 
 
 def optional_group_options(command: F) -> F:
-    """The same for a command that may use `directory` instead: `group` is None if it is to."""
+    """Like `group_options`, but the command gets `group`, which is None if `directory` applies."""
 
     @functools.wraps(command)
     def run(
@@ -182,7 +184,7 @@ def optional_group_options(command: F) -> F:
 
 
 def _seeds_instead_of(directory: Path, seeds: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the replicas to ask, or none if the directory is meant."""
+    """Return the replicas to contact, or an empty tuple if the command should use the directory."""
     if _is_said("seeds"):
         return seeds
     source = click.get_current_context().get_parameter_source("directory")
@@ -218,7 +220,7 @@ def _seed_options(command: F) -> F:
 def parse_addresses(
     context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
 ) -> tuple[str, ...]:
-    """Return addresses that were repeated, or separated by commas or spaces, each once."""
+    """Parse addresses that are repeated or separated by commas or spaces. Drop duplicates."""
     seeds: list[str] = []
     for text in " ".join(values).replace(",", " ").split():
         try:
@@ -236,8 +238,9 @@ _seed = click.option(
     envvar="FUSEE_SEED",
     show_envvar=True,
     callback=parse_addresses,
-    help="A replica to ask, [fusee://]HOST[:7001]; it names the others. Repeat the option, or"
-    " separate addresses by commas. [default: the members that --dir or the configuration knows]",
+    help="A replica to contact, as [fusee://]HOST[:7001]; the other members are discovered from"
+    " it. Repeat the option, or separate addresses with commas. [default: the members listed in"
+    " --dir or in the configuration]",
 )
 
 
@@ -249,9 +252,9 @@ def _file_option(name: str, help: str) -> Callable[[Any], Any]:
     )
 
 
-_tls_cert = _file_option("tls-cert", "A certificate of the cluster (PEM), where it uses TLS.")
-_tls_key = _file_option("tls-key", "The certificate's key (PEM).")
-_tls_ca = _file_option("tls-ca", "The cluster's authority (PEM).")
+_tls_cert = _file_option("tls-cert", "A certificate of the cluster (PEM), if it uses TLS.")
+_tls_key = _file_option("tls-key", "The certificate's private key (PEM).")
+_tls_ca = _file_option("tls-ca", "The cluster's CA certificate (PEM).")
 
 
 def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:
@@ -259,7 +262,7 @@ def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) 
         cluster = config_defaults().cluster
         files = None if cluster is None else _configured_tls_files(cluster)
     elif certificate is None or key is None or authority is None:
-        raise click.UsageError("--tls-cert, --tls-key and --tls-ca belong together")
+        raise click.UsageError("--tls-cert, --tls-key and --tls-ca must be given together")
     else:
         files = certificate, key, authority
     try:
@@ -279,8 +282,8 @@ def _configured_tls_files(cluster: ClusterConfig) -> tuple[Path, Path, Path] | N
     place = cluster.certificates or "the configuration"
     raise CommandFailed(
         ExitCode.NOT_AUTHORISED,
-        f"{place} has no certificate, key and authority of a replica that this user can read;"
-        " run this as the engine's user, or give --tls-cert, --tls-key and --tls-ca",
+        f"{place} has no replica certificate, key and CA certificate that this user can read; run"
+        " this as the engine's user, or give --tls-cert, --tls-key and --tls-ca",
     )
 
 
@@ -295,7 +298,7 @@ def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:
     if not members:
         raise CommandFailed(
             ExitCode.NOT_FOUND,
-            f"{directory} belongs to an engine that runs alone; name a replica with --seed ADDRESS",
+            f"{directory} belongs to a standalone engine; name a replica with --seed ADDRESS",
         )
     addresses = tuple(member.address for member in members)
     own = superblock.own

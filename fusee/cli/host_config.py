@@ -35,7 +35,7 @@ config_option = click.option(
 
 def loaded_config(*, for_client: bool = False) -> LoadedConfig:
     """Read the configuration of the running command. Raises `ConfigError`."""
-    # Imported here: a command whose flags say everything does not need it.
+    # Imported here, because a command that gets everything from flags does not need it.
     from fusee.runtime.config_loader import load_config
 
     return load_config(click.get_current_context().meta.get(_FILE), for_client=for_client)
@@ -44,9 +44,9 @@ def loaded_config(*, for_client: bool = False) -> LoadedConfig:
 def config_defaults() -> EngineConfig:
     """Return the configuration from which options take their defaults.
 
-    A broken one is only a warning unless `--config` named it: it must not keep an operator from
-    reaching a group with flags. `cluster.me` is empty on a host that shares the group's file and
-    does not say which replica it is.
+    An invalid configuration causes only a warning unless `--config` named it, so that an operator
+    can still reach a group with flags. `cluster.me` is empty on a host that shares the group's file
+    without saying which replica it is.
     """
     from fusee.runtime.config import EngineConfig
 

@@ -1,4 +1,4 @@
-"""`fusee log inspect`: what the log of a directory is made of, and whether it is whole."""
+"""`fusee log inspect`: list a directory's log segments and check their integrity."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @click.group("log")
 def log() -> None:
-    """The log of a directory, from its files."""
+    """Examine the log files of a data directory."""
 
 
 @log.command("inspect")
@@ -26,10 +26,11 @@ def log() -> None:
 @output_option
 @click.pass_context
 def inspect(context: click.Context, directory: Path, output: str) -> None:
-    """Read the log of DIR to its end, check every batch, and say what is there.
+    """Read the whole log of DIR, verify every batch, and print a summary.
 
-    Takes no lock and changes nothing. Ends with 1 where the end is in doubt, a batch damaged,
-    or the run store of no use that has what came before; with 5 where acknowledged data is gone.
+    Takes no lock and changes nothing. Exits with 1 if the end of the log is uncertain, a batch is
+    damaged, or the run store that holds the older history is unusable. Exits with 5 if acknowledged
+    data is lost.
     """
     try:
         facts = inspect_log(directory)
@@ -58,15 +59,15 @@ def _print(facts: LogFacts, output: str) -> None:
 
 
 def _print_facts(facts: LogFacts) -> None:
-    end = "" if facts.is_end_certain else ", which is in doubt"
+    end = "" if facts.is_end_certain else ", but the end is uncertain"
     if facts.refusal:
         end = " could be read"
     click.echo(f"{facts.owner}, opened {facts.boot_count} times, view {facts.view}")
     batches = f"batches {facts.base_op + 1} to {facts.head_op}"
     if facts.head_op == facts.base_op:
-        batches = f"no batches behind {facts.base_op}"
+        batches = f"no batches after {facts.base_op}"
     click.echo(f"{batches}{end}; chain {facts.head_hash}")
     if facts.damaged_ops:
         click.echo(f"damaged: {', '.join(map(str, facts.damaged_ops))}; the group repairs them")
-    opens = "" if facts.refusal else f"; an engine opens behind {facts.resume_op}"
+    opens = "" if facts.refusal else f"; an engine resumes after {facts.resume_op}"
     click.echo(f"run store durable up to {facts.store_op}{opens}")

@@ -1,4 +1,4 @@
-"""The `fusee` command: its tree, and what becomes of errors."""
+"""The root of the `fusee` command: loads subcommands and turns errors into exit codes."""
 
 from __future__ import annotations
 
@@ -26,19 +26,21 @@ MODULES = {
     "run": "fusee.cli.run",
     "runs": "fusee.cli.runs.commands",
 }
-"""Where each command is. Only that of the one that runs is imported: half of the time of a
-question to a group would be spent on an engine that it does not need."""
+"""The module of each subcommand. Only the one that runs is imported.
+
+Importing the engine would double the time of a command that only polls a group.
+"""
 
 
 class Fusee(click.Group):
-    """A group whose commands end with the codes of `ExitCode`, whatever they meet."""
+    """A command group that ends every command with an `ExitCode`, whatever error occurs."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands."""
         return list(MODULES)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Return a command, imported when it is first asked for."""
+        """Import and return a subcommand."""
         if cmd_name not in MODULES:
             return None
         module = importlib.import_module(MODULES[cmd_name])
@@ -57,15 +59,15 @@ class Fusee(click.Group):
         except KeyboardInterrupt:
             ctx.exit(ExitCode.INTERRUPTED)
         except BrokenPipeError:
-            # Python would complain about it once more when it flushes at the end.
+            # Otherwise Python reports the broken pipe again when it flushes at exit.
             sys.stdout = open(os.devnull, "w")  # noqa: SIM115
             ctx.exit(ExitCode.PIPE_CLOSED)
         except Exception as error:
             is_debug = ctx.params["debug"]
             if is_debug:
                 traceback.print_exc()
-            report = "the lines above" if is_debug else "what `fusee --debug` says of it"
-            bug = f"{error!r}: this is a bug of Fusee; please report {report}"
+            report = "the lines above" if is_debug else "the output of `fusee --debug`"
+            bug = f"{error!r}: this is a bug in Fusee; please report {report}"
             raise failure_of(error) or CommandFailed(ExitCode.INTERNAL, bug) from error
         return value
 
@@ -77,8 +79,8 @@ class Fusee(click.Group):
 def cli(debug: bool) -> None:
     """Durable workflows, at the speed of the disk.
 
-    Commands on a directory ask the process that has it open, if there is one, and read the
-    files otherwise. Exit codes: docs/cli.md.
+    A command on a data directory talks to the process that has the directory open. If there is
+    none, it reads the files. The exit codes are listed in docs/cli.md.
     """
 
 

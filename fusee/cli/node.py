@@ -1,4 +1,4 @@
-"""`fusee node`: one replica of a group, mostly the one on this machine."""
+"""`fusee node`: commands for one replica, usually the one on this host."""
 
 from __future__ import annotations
 
@@ -32,19 +32,19 @@ _AGAIN_S = 0.05
 
 @click.group("node")
 def node() -> None:
-    """One replica of a group: how it stands, and making it ready to be stopped."""
+    """Show the status of one replica, or prepare it to be stopped."""
 
 
 _replica_option = click.option(
     "--replica",
     "name",
     metavar="REPLICA",
-    help="Which one. [default: the one that --dir belongs to]",
+    help="The replica's name. [default: the replica that owns --dir]",
 )
 
 
 def _one_replica(command: F) -> F:
-    """Look at the group, and give a command the replica that is meant."""
+    """Poll the group, and pass the selected replica to the command."""
 
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, name: str | None, **kwargs: Any) -> Any:
@@ -65,7 +65,10 @@ def _one_replica(command: F) -> F:
 @output_option
 @_one_replica
 def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: str) -> None:
-    """Show one replica: 0 if it is normal and in the primary's view, else 4."""
+    """Show the status of one replica.
+
+    Exits with 0 if its status is normal and it is in the primary's view, and with 4 otherwise.
+    """
     if output == JSON:
         print_json(document_of(view)["replicas"][replica.slot])
     elif output == TSV:
@@ -82,7 +85,7 @@ def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: s
 
 
 @node.command("drain")
-@click.option("--undo", is_flag=True, help="Let it lead again.")
+@click.option("--undo", is_flag=True, help="Allow the replica to become primary again.")
 @lead_timeout_option
 @grace_option
 @_one_replica
@@ -94,35 +97,40 @@ def drain(
     timeout_s: float,
     grace_s: float,
 ) -> None:
-    """Make a replica ready to be stopped: if it leads it hands over, and it takes no lead again.
+    """Prepare a replica to be stopped.
 
-    Refused if the group would stop without it. What is drained may lead again once it was closed
-    and opened, or with --undo.
+    If it is the primary, it hands over to another replica. It does not become primary again until
+    it is restarted or you use --undo. The command is refused if the group would lose its quorum
+    without this replica.
     """
     if undo:
         asyncio.run(set_drained(target, view, replica, is_drained=False))
-        click.echo(f"{replica.name} may lead again")
+        click.echo(f"{replica.name} may become primary again")
         return
     _plan_loss(view, replica)
     asyncio.run(set_drained(target, view, replica, is_drained=True))
     try:
-        # AD-7: of two that are drained at once the later one finds the other here.
+        # Check again: if two replicas are drained at once, the later command sees the other one
+        # here (AD-7).
         loss, move = _plan_loss(target.of(view).look(), replica)
     except CommandFailed:
         asyncio.run(set_drained(target, view, replica, is_drained=False))
         raise
     if move is not None:
         leader = asyncio.run(_give_way(target, view, move, grace_s, timeout_s))
-        click.echo(f"{leader.replica} leads now, view {leader.view}")
+        click.echo(f"{leader.replica} is now the primary, view {leader.view}")
         loss = asyncio.run(_until_bearable(target.of(view), view, replica, timeout_s))
     click.echo(f"{replica.name} may be stopped: {loss.text}")
 
 
 def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, FailoverPlan | None]:
-    """Return what the loss of a replica means now, and the handover before it. Fails with 5."""
+    """Return the effect of losing a replica, and the handover that must come first, if any.
+
+    Fails with exit code 5 if the group cannot spare the replica.
+    """
     loss = loss_of(view, replica.name)
     if loss is None or not loss.is_bearable:
-        why = "it is no member any more" if loss is None else f"without {replica.name} {loss.text}"
+        why = "it is no longer a member" if loss is None else f"without {replica.name} {loss.text}"
         raise CommandFailed(ExitCode.REFUSED, f"refused: {why}. Nothing was changed")
     try:
         return loss, plan_move(view, None) if loss.leads else None
@@ -133,7 +141,7 @@ def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, FailoverPla
 async def _give_way(
     target: GroupTarget, view: GroupView, move: FailoverPlan, grace_s: float, timeout_s: float
 ) -> PrimaryInfo:
-    """Have the replica that is drained hand over. What is refused has changed nothing."""
+    """Make the drained primary hand over. If it refuses, undo the drain."""
     try:
         leader, _ = await hand_over(target, view, move, grace_s=grace_s, timeout_s=timeout_s)
     except CommandFailed as failed:
@@ -146,9 +154,9 @@ async def _give_way(
 async def _until_bearable(
     target: GroupTarget, view: GroupView, replica: ReplicaView, timeout_s: float
 ) -> Loss:
-    """Return what the loss of who has handed over means. Fails with 1.
+    """Wait until the group can spare the former primary, or fail with exit code 1.
 
-    The new view may have begun with its help, and the others may need a moment to follow.
+    Its vote may have started the new view, and the other replicas may need a moment to join.
     """
     deadline = time.monotonic() + timeout_s
     while True:
@@ -161,9 +169,9 @@ async def _until_bearable(
         await asyncio.sleep(_AGAIN_S)
     await set_drained(target, view, replica, is_drained=False)
     if loss is None:
-        why = "the group does not answer for it"
+        why = "the group does not report its state"
     else:
-        why = "it leads again" if loss.leads else f"without it {loss.text}"
+        why = "it is the primary again" if loss.leads else f"without it {loss.text}"
     raise CommandFailed(
         ExitCode.FAILED,
         f"do not stop {replica.name}: {why}. It is not drained; see: fusee cluster status",

@@ -18,7 +18,7 @@ from fusee.cli.output import FORMATS, TABLE
 F = TypeVar("F", bound=Callable[..., Any])
 
 SECONDS_MAX = 1_000_000
-"""A socket waits for 2**31 ms at most."""
+"""The longest timeout. A socket waits for at most 2**31 ms."""
 
 output_option = click.option(
     "-o",
@@ -26,7 +26,7 @@ output_option = click.option(
     type=click.Choice(FORMATS, case_sensitive=False),
     default=TABLE,
     show_default=True,
-    help="How to print the answer.",
+    help="The output format.",
 )
 dir_option = click.option(
     "--dir",
@@ -36,12 +36,12 @@ dir_option = click.option(
     show_envvar=True,
     default=configured_directory,
     show_default="dir of the configuration, or ./.fusee",
-    help="The engine's directory.",
+    help="The engine's data directory.",
 )
 
 
 class Seconds(click.FloatRange):
-    """How long something takes or waits: a number of seconds, or a duration such as "2 min"."""
+    """An option type for a number of seconds, or a duration such as "2 min"."""
 
     def __init__(self, min_s: float, max_s: float = SECONDS_MAX, *, min_open: bool = False) -> None:
         super().__init__(min_s, max_s, min_open=min_open)
@@ -49,24 +49,25 @@ class Seconds(click.FloatRange):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
-        """Return the number. Fails as wrong usage."""
+        """Return the seconds, or fail with a usage error."""
         try:
             number = float(value)
         except ValueError:
             try:
-                # A negative duration would count as 0; the range is to refuse it like a number.
+                # A negative duration would parse as 0. Keep the sign, so that the range check
+                # rejects it.
                 sign = -1 if value.strip().startswith("-") else 1
                 number = sign * durations.seconds(value.strip().removeprefix("-"))
             except ValueError as error:
                 self.fail(str(error), param, ctx)
         seconds: float = super().convert(number, param, ctx)
-        if math.isnan(seconds):  # It is neither below nor above a range.
-            self.fail(f"{value} is no number of seconds", param, ctx)
+        if math.isnan(seconds):  # NaN passes any range check.
+            self.fail(f"{value} is not a number of seconds", param, ctx)
         return seconds
 
 
 def waiting_option(text: str, default_s: float, max_s: float = SECONDS_MAX) -> Callable[[F], F]:
-    """Return the option `--timeout` of a command that waits for something, which `text` says."""
+    """Return a `--timeout` option with the help text `text`."""
     return click.option(
         "--timeout",
         "timeout_s",
@@ -90,14 +91,14 @@ else:
 
 
 class _Checked(_TextType):
-    """A text that one of the engine's own checks accepts."""
+    """An option type for text that one of the engine's validation functions must accept."""
 
     def __init__(self, name: str, check: Callable[[str], str]) -> None:
         self.name = name
         self._check = check
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Return the text. Fails as wrong usage."""
+        """Return the text, or fail with a usage error."""
         try:
             return self._check(value)
         except ValueError as error:
@@ -108,7 +109,7 @@ def _unicode(value: str) -> str:
     try:
         value.encode()
     except UnicodeEncodeError:
-        raise ValueError(f"{value[:40]!r} holds bytes that are no UTF-8") from None
+        raise ValueError(f"{value[:40]!r} is not valid UTF-8") from None
     return value
 
 
@@ -124,5 +125,5 @@ run_option = click.option(
     "ordinal",
     type=ORDINAL,
     metavar="N",
-    help="Which run of the ID, from 1. [default: the newest]",
+    help="The run's number within its ID, starting at 1. [default: the newest]",
 )

@@ -1,8 +1,8 @@
-"""What commands print: plain columns, tab-separated values, or one JSON document.
+"""Output formats: aligned columns, tab-separated values, or one JSON document.
 
-Nothing is ever cut or wrapped, and there is no colour. A cell that is very long pushes the
-rest of its own line to the right and leaves the other lines alone. Payloads and names come
-from users, so control characters are shown and never sent to a terminal.
+Cells are never truncated, wrapped or coloured. A very long cell pushes the rest of its own line to
+the right without widening the column. Payloads and names come from users, so control characters are
+escaped before they reach a terminal.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 TABLE, JSON, TSV = "table", "json", "tsv"
 FORMATS = (TABLE, JSON, TSV)
 COLUMN_WIDTH_MAX = 160
-"""Up to here columns are padded to their widest cell."""
+"""A cell wider than this does not widen its column."""
 _FORMULA = re.compile(r'(?!-(?:[0-9][0-9,.]*)?$)[ "]*[=+\-@]')
 """The start of a cell that a spreadsheet would evaluate, even after it has removed the quotes. A
 negative number and the `-` that stands for no value are not formulas."""
@@ -60,7 +60,7 @@ def print_table(
     indent: str = "",
     numbers: Collection[str] = (),
 ) -> None:
-    """Print columns, as wide as their widest cell within reason; `numbers` end on the right."""
+    """Print aligned columns. The columns named in `numbers` are right-aligned."""
     shown = [[visible(cell) for cell in row] for row in (header, *rows)]
     widths = [
         max((width for row in shown if (width := cells_of(row[i])) <= COLUMN_WIDTH_MAX), default=0)
@@ -77,7 +77,7 @@ def print_table(
 
 
 def print_note(text: str) -> None:
-    """Print what is not part of the answer: on stderr, so that a pipe reads only the answer."""
+    """Print a note on stderr, so that stdout carries only the result."""
     click.echo(f"note: {visible(text)}", err=True)
 
 
@@ -87,7 +87,7 @@ def print_warning(text: str) -> None:
 
 
 def visible(text: str) -> str:
-    """Return a text that moves no cursor: control characters as they are written in Python."""
+    """Escape the control characters of `text` in Python's notation."""
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() or c == " " else _written(c) for c in text)
@@ -102,12 +102,12 @@ def cells_of(text: str) -> int:
 
 
 def timestamp(at: datetime | None) -> str:
-    """Return a time for people; always UTC, so that two machines say the same."""
+    """Format a time for display, always in UTC so that all hosts print the same."""
     return "" if at is None else at.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%SZ")
 
 
 def duration(took_us: int | None) -> str:
-    """Return a duration for people."""
+    """Format a duration for display."""
     if took_us is None:
         return ""
     for limit_us, unit_us, unit in ((1_000, 1, "µs"), (1_000_000, 1_000, "ms"), (60e6, 1e6, "s")):
@@ -122,7 +122,7 @@ def duration(took_us: int | None) -> str:
 
 
 def prepare_streams() -> None:
-    """Let no character of a payload stop a command on a terminal that cannot show it."""
+    """Make stdout and stderr escape characters that they cannot encode, instead of raising."""
     for stream in (sys.stdout, sys.stderr):
         reconfigure = getattr(stream, "reconfigure", None)
         if reconfigure is not None:

@@ -1,4 +1,4 @@
-"""`fusee run`: the workflows of an application in production, without a web server."""
+"""`fusee run`: run an application's workflows in production, without a web server."""
 
 from __future__ import annotations
 
@@ -37,9 +37,9 @@ LOGGER = logger("fusee")
 def run(ctx: click.Context, target: str, log_level: str) -> None:
     """Run the workflows ATTR of MODULE with the configuration of this host, until SIGTERM.
 
-    The engine is standalone, or one replica of the configured group. The first SIGTERM or Ctrl-C
-    hands over and lets running step functions end; a second one cuts them off. If the engine
-    stops, the process exits with code 70 so that its supervisor restarts it.
+    The engine is standalone, or one replica of the configured group. On the first SIGTERM or
+    Ctrl-C, a primary hands over and running step functions may finish; a second signal interrupts
+    them. If the engine stops, the process exits with code 70 so that its supervisor restarts it.
     """
     loaded = loaded_config()
     cluster = cluster_of(loaded)
@@ -47,11 +47,11 @@ def run(ctx: click.Context, target: str, log_level: str) -> None:
     logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
     for warning in loaded.warnings:
         LOGGER.warning("%s", warning)
-    # Nothing else runs in this process: it has no reason to outlive its engine or to wait.
+    # The engine is all that this process runs, so exit when it stops and do not wait for the group.
     config = replace(loaded.config, on_stop="exit", wait="listening")
     try:
         engine = Engine.open(workflows=workflows, config=config)
-    except ValueError as error:  # Two workflows of one name and version.
+    except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:

@@ -1,4 +1,4 @@
-"""The entry point of the command: loads the rest, which takes a moment in which Ctrl-C may come."""
+"""The command's entry point. It handles a Ctrl-C that arrives while the rest is imported."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""How often a process in the foreground was asked to stop: by signals, or over a pipe.
+"""Count the requests to stop a foreground process, which arrive as signals or over a pipe.
 
-Under `--reload` one process starts another, and Ctrl-C in a terminal reaches both. The one
-that started the other passes on what it hears as bytes through a pipe, one a request, since a
-signal sent again would count twice. Not the sum counts but the larger number, and a pipe that
-ends is a request too: who was to write there is gone.
+With `--reload`, a parent process starts a child, and Ctrl-C in a terminal reaches both. The parent
+forwards each request as one byte on a pipe, because the child would count a forwarded signal twice.
+The count is therefore the larger of the two numbers, not their sum. A closed pipe also counts as a
+request, because the parent has died.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 
 
 class StopRequests:
-    """Tells of each request that raises the count. Belongs to the running loop."""
+    """Calls `on_request` with the count whenever it rises. Create it on the running loop."""
 
     def __init__(self, on_request: Callable[[int], None], pipe_fd: int | None) -> None:
         self._on_request = on_request

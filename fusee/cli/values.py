@@ -1,4 +1,4 @@
-"""JSON values as people type them on the command line."""
+"""Parse JSON arguments from the command line."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def _text_of(value: str) -> str:
                 return _decoded(file.read(PAYLOAD_BYTES_MAX + 1), f"the file {path!r}")
         except OSError as error:
             raise _refusal(
-                f"cannot read the file {path!r}: {error.strerror}; a text that begins with @ is"
+                f"cannot read the file {path!r}: {error.strerror}; a string that begins with @ is"
                 " written '\"@like this\"'"
             ) from None
     _check_size(len(value))
@@ -91,7 +91,7 @@ def _decoded(data: bytes, source: str) -> str:
 
 
 def _advice(text: str) -> str:
-    """Say how to write a text that is not JSON. The guess is only shown, and never sent."""
+    """Suggest how to write `text` as JSON. The suggestion is only shown, never sent."""
     if len(text) <= _SHOWN_MAX:
         for candidate in (text, text.translate(_STRAIGHT_QUOTES)):
             if spelling := _json_of_python(candidate):
@@ -99,8 +99,8 @@ def _advice(text: str) -> str:
         if os.path.isfile(text):
             return f"to read that file, write {shlex.quote('@' + text)}"
     if text.startswith(("{", "[")):
-        return 'keys and texts take double quotes, as in \'{"a": [true, null, "text"]}\''
-    return "a text is written '\"like this\"'"
+        return 'keys and strings take double quotes, as in \'{"a": [true, null, "text"]}\''
+    return "a string is written '\"like this\"'"
 
 
 class _JsonConstants(ast.NodeTransformer):
@@ -112,7 +112,7 @@ class _JsonConstants(ast.NodeTransformer):
 
 
 def _json_of_python(text: str) -> str | None:
-    """Return the JSON for a Python literal, or None if the text is none or JSON lacks its type."""
+    """Convert a Python literal to JSON. Return None if `text` is not one that JSON can hold."""
     try:
         with warnings.catch_warnings(action="ignore"):  # About unknown escapes in strings.
             tree = ast.parse(text, mode="eval")

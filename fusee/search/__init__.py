@@ -1,1 +1,6 @@
-"""Finding runs: the language of queries, and what it is checked against. Pure."""
+"""The query language for runs. This package knows no database and does no I/O.
+
+`tokenizer` and `parser` turn text into the tree of `expressions`. `resolve` checks the tree against
+the attributes that exist, and `cursor` encodes a position in a list. `fusee.store.search` executes
+the query.
+"""

@@ -1,8 +1,8 @@
-"""Where a list goes on: a text that stands for the last row told, and for the question itself.
+"""Encode the position in a list as an opaque cursor, which also identifies the query.
 
-A cursor holds the place of that row in the order of its list, not a count of rows, so runs that
-begin or end meanwhile move nothing. It holds the time of the first answer too: `now` in a query
-means the same on every page.
+A cursor holds the sort key of the last row instead of a row count, so runs that start or end
+meanwhile do not shift the pages. It also holds the time of the first page, so that `now` means the
+same on every page.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ if TYPE_CHECKING:
     from fusee.search.expressions import Search
 
 _Whole = Annotated[int, msgspec.Meta(le=2**63 - 1)]
-"""A cursor comes from outside, and may hold a larger number than SQLite takes."""
+"""A cursor is untrusted input, and may hold a larger number than SQLite accepts."""
 
 
 class Cursor(msgspec.Struct, frozen=True, array_like=True):
-    """Behind which row a list goes on. `value` is what the list is sorted by, None for no value.
+    """The row after which a list continues. `value` is that row's sort value, if it has one.
 
-    `keys` are the attributes that the query names, with their kinds: the last run that had one may
-    be gone meanwhile, which is no mistake in the query.
+    `keys` are the attributes that the query names, with their kinds. They keep the query valid
+    after the last run with such an attribute is deleted.
     """
 
     query_hash: bytes
@@ -44,23 +44,23 @@ _decode = msgspec.msgpack.Decoder(Cursor).decode
 
 
 def hash_of(search: Search) -> bytes:
-    """Return what tells cursors of different queries apart."""
+    """Return a short hash that identifies a query in its cursors."""
     return hash128(text_of(search).encode())[:8]
 
 
 def cursor_text(cursor: Cursor) -> str:
-    """Return a cursor as a text that fits into an address."""
+    """Encode a cursor as URL-safe text."""
     return urlsafe_b64encode(_encode(cursor)).rstrip(b"=").decode()
 
 
 def read_cursor(text: str, search: Search) -> Cursor:
-    """Return the cursor of a text. Raises `BadQuery` for one of another query."""
+    """Decode a cursor. Raises `BadQuery` if it is malformed or belongs to another query."""
     try:
         cursor = _decode(urlsafe_b64decode(text + "=" * (-len(text) % 4)))
     except (ValueError, msgspec.MsgspecError):
-        raise BadQuery(f"{text[:40]!r} is no cursor; pass one that a list has returned") from None
-    if cursor.query_hash != hash_of(search):
         raise BadQuery(
-            "this cursor belongs to another query; a list goes on with the query it began with"
-        )
+            f"{text[:40]!r} is not a cursor; pass one that a list has returned"
+        ) from None
+    if cursor.query_hash != hash_of(search):
+        raise BadQuery("this cursor belongs to another query; use the query of the first page")
     return cursor

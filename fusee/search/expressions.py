@@ -1,10 +1,10 @@
-"""A query as a tree, and the text of a tree.
+"""The syntax tree of a query, and its canonical text.
 
     Search      = [Condition] [ORDER BY field [DESC]] [GROUP BY field]
     Condition   = field = value | field IN (...) | ... | Not | All | AnyOf
 
-Parsing the text of a tree gives the tree back: so two texts that differ in spaces and capitals only
-are one query. Grammar: docs/search.md.
+Parsing a tree's text gives the same tree, so texts that differ only in spacing or in the case of
+keywords are the same query. docs/search.md has the grammar.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from fusee.base.durations import instant
 
 
 class Instant(msgspec.Struct, frozen=True):
-    """A moment, in microseconds since 1970."""
+    """A point in time, in microseconds since 1970."""
 
     at_us: int
 
 
 class Now(msgspec.Struct, frozen=True):
-    """The moment at which a query is answered, moved by `offset_us`."""
+    """The time at which the query is answered, plus `offset_us`."""
 
     offset_us: int = 0
 
@@ -34,7 +34,7 @@ Comparison = Literal["=", "!=", "<", "<=", ">", ">="]
 
 
 class Field(msgspec.Struct, frozen=True, eq=False):
-    """A field, and where in the text it stands. The same field is equal wherever it stands."""
+    """A field name and its offset in the query. Equality ignores the offset."""
 
     name: str
     at: int = 0
@@ -47,7 +47,7 @@ class Field(msgspec.Struct, frozen=True, eq=False):
 
 
 class Compare(msgspec.Struct, frozen=True):
-    """The field has a value, and it compares so."""
+    """The field has a value, and the comparison `how` with `value` holds."""
 
     field: Field
     how: Comparison
@@ -70,14 +70,14 @@ class Between(msgspec.Struct, frozen=True):
 
 
 class StartsWith(msgspec.Struct, frozen=True):
-    """The text begins so."""
+    """The field is a text with this prefix."""
 
     field: Field
     prefix: str
 
 
 class Contains(msgspec.Struct, frozen=True):
-    """The list holds this text."""
+    """The field is a list that contains this text."""
 
     field: Field
     item: str
@@ -119,7 +119,7 @@ class Order(msgspec.Struct, frozen=True):
 
 
 class Search(msgspec.Struct, frozen=True):
-    """Which runs are wanted, and how: sorted for a list, grouped for a count."""
+    """A whole query: a condition, with an order for a list or a grouping for a count."""
 
     where: Condition | None = None
     order: Order | None = None
@@ -127,7 +127,7 @@ class Search(msgspec.Struct, frozen=True):
 
 
 def narrowed(search: Search, tests: Sequence[Condition]) -> Search:
-    """Return a query for those of its runs that pass more tests."""
+    """Return the query with `tests` added to its condition by AND."""
     where = (*tests, *(() if search.where is None else (search.where,)))
     if len(where) < 2:
         return Search(where[0] if where else None, search.order, search.group)
@@ -135,7 +135,7 @@ def narrowed(search: Search, tests: Sequence[Condition]) -> Search:
 
 
 def as_of(search: Search, now_us: int) -> Search:
-    """Return a query in which `now` is one moment, whenever it is asked."""
+    """Return the query with every `now` replaced by the fixed time `now_us`."""
 
     def value(found: Value) -> Value:
         return Instant(now_us + found.offset_us) if isinstance(found, Now) else found

@@ -1,7 +1,7 @@
-"""From the text of a query to its tree, by one function a rule of the grammar.
+"""A recursive-descent parser for queries, with one method per grammar rule.
 
-Words of the language mean something in their place only: `Order = 'tea' ORDER BY Order` is a query
-about runs with an attribute "Order".
+Keywords are not reserved: `Order = 'tea' ORDER BY Order` is a valid query about an attribute named
+"Order".
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _AFTER_A_VALUE = ("AND", "OR", "ORDER", "GROUP")
 
 
 def parse(query: str) -> Search:
-    """Return the tree of a query; an empty text is all runs. Raises `BadQuery`."""
+    """Parse a query. An empty text matches all runs. Raises `BadQuery`."""
     return _Parser(query).search()
 
 
@@ -55,7 +55,7 @@ class _Parser:
         self._next = 0
         self._conditions = 0
 
-    # ------------------------------------------------------------ words
+    # ------------------------------------------------------------ tokens
 
     @property
     def _word(self) -> Token:
@@ -68,7 +68,7 @@ class _Parser:
         return word
 
     def _took(self, *keywords: str) -> bool:
-        """Take these words of the language, if they come next."""
+        """Consume these keywords if they come next, and return whether they did."""
         found = self._words[self._next : self._next + len(keywords)]
         if len(found) < len(keywords) or not all(map(Token.says, found, keywords)):
             return False
@@ -83,7 +83,7 @@ class _Parser:
 
     def _expected(self, what: str) -> BadQuery:
         word = self._word
-        found = "the query ends" if word.kind is TokenKind.END else f"there is {word.text[:60]!r}"
+        found = "the query ends" if word.kind is TokenKind.END else f"found {word.text[:60]!r}"
         return bad(self._query, word.at, f"expected {what} here, but {found}")
 
     # ------------------------------------------------------------ rules
@@ -123,8 +123,8 @@ class _Parser:
     def _one(self, depth: int) -> Condition:
         if depth > QUERY_DEPTH_MAX:
             text = (
-                f"more than {QUERY_DEPTH_MAX} levels deep; write it with fewer parentheses and NOTs"
-                " inside of each other, or ask in several queries"
+                f"more than {QUERY_DEPTH_MAX} levels deep; write it with fewer parentheses and"
+                " NOTs inside each other, or split it into several queries"
             )
             raise bad(self._query, self._word.at, text)
         if self._took("NOT"):
@@ -234,7 +234,7 @@ class _Parser:
         return is_name or word.kind is TokenKind.NUMBER
 
     def _whole_value(self, first: Token) -> str:
-        """Take the remaining words of a duration or a datetime, and return its whole text."""
+        """Consume the remaining tokens of a duration or a datetime, and return its whole text."""
         last = first
         while (
             self._value_continues()
@@ -250,7 +250,7 @@ class _Parser:
     def _number(self, word: Token, is_negative: bool) -> Value:
         text = word.text
         if text.isdigit():
-            # Of thousands of digits Python makes no number.
+            # `int` refuses a text of thousands of digits.
             whole = int(text) if len(text) < 100 else 2**64
             whole = -whole if is_negative else whole
             if not -(2**63) <= whole < 2**63:

@@ -1,7 +1,7 @@
-"""Does a query make sense for the runs there are? Then say it in values that compare.
+"""Check a query against the attributes that exist, and convert its values to comparable ones.
 
-A field is one of every run, or an attribute that some run has. What a run lacks has no value: every
-comparison with that is false, `!=` too, and `NOT` turns any condition around.
+A field is either built in, or an attribute that at least one run has. If a run lacks the attribute,
+every comparison with it is false, even `!=`. `NOT` inverts any condition.
 """
 
 from __future__ import annotations
@@ -50,16 +50,16 @@ FIELDS: Mapping[str, AttributeKind] = {
     "started": TIME,
     "closed": TIME,
 }
-"""What every run has; `held` and `closed` only some."""
+"""The built-in fields. `held` and `closed` have a value only for some runs."""
 STATUS = "status"
 HELD = "held"
 GROUPS = ("status", "workflow", "version", "held")
 ORDERS = ("started", "closed")
 
 Known = Mapping[str, frozenset[AttributeKind]]
-"""Attributes that runs have: by name, of which kinds."""
+"""Maps the name of each existing attribute to the kinds of its values."""
 
-_WORDS = {TEXT: "text", LIST: "list", NUMBER: "number", BOOL: "yes or no", TIME: "moment"}
+_WORDS = {TEXT: "text", LIST: "list", NUMBER: "number", BOOL: "boolean", TIME: "time"}
 _SAMPLES = {
     TEXT: "'like this'",
     NUMBER: "12.5",
@@ -84,15 +84,15 @@ def kind_of(value: Value) -> AttributeKind:
 def resolve(
     search: Search, query: str, known: Known, statuses: tuple[str, ...], now_us: int
 ) -> Search:
-    """Return a query in which every moment is an `Instant`, and names are spelled as stored.
+    """Return the query with every time as an `Instant`, and with names spelled as stored.
 
-    Raises `BadQuery` for fields that no run has, and values that do not fit their field.
+    Raises `BadQuery` for a field that no run has, or a value that does not fit its field.
     """
     resolver = _Resolver(query, known, statuses, now_us)
     where = None if search.where is None else resolver.condition(search.where)
     order = None if search.order is None else resolver.order(search.order)
     if search.group is not None and search.group.name not in GROUPS:
-        text = f"runs are counted by {', '.join(GROUPS[:-1])} or {GROUPS[-1]}"
+        text = f"runs can be grouped by {', '.join(GROUPS[:-1])} or {GROUPS[-1]}"
         raise bad(query, search.group.at, text)
     return Search(where, order, search.group)
 
@@ -108,7 +108,7 @@ class _Resolver:
         return bad(self._query, field.at, problem)
 
     def _find(self, field: Field) -> tuple[Field, frozenset[AttributeKind]]:
-        """Return a field as runs spell it, and its kinds. An exact match wins over another case."""
+        """Return a field's stored spelling and its kinds, preferring an exact match of case."""
         if field.name in FIELDS:
             return field, frozenset((FIELDS[field.name],))
         kinds = self._known.get(field.name)
@@ -127,18 +127,20 @@ class _Resolver:
         raise self._bad(field, f"no run has {field.name!r}; {hint}")
 
     def order(self, order: Order) -> Order:
-        """Return an order by a field that runs can be sorted by."""
+        """Check that runs can be sorted by the order's field, and resolve its name."""
         field, kinds = self._find(order.field)
         if field.name in FIELDS and field.name not in ORDERS:
-            text = f"runs are sorted by {', '.join(ORDERS)} or an attribute, not by {field.name!r}"
+            text = (
+                f"runs can be sorted by {', '.join(ORDERS)} or an attribute, not by {field.name!r}"
+            )
             raise self._bad(field, text)
         if len(kinds) > 1 or LIST in kinds:
             what = " and ".join(f"{_WORDS[kind]}s" for kind in sorted(kinds))
-            raise self._bad(field, f"{field.name!r} has no order: runs have {what} there")
+            raise self._bad(field, f"{field.name!r} cannot be sorted: its values are {what}")
         return Order(field, order.descending)
 
     def condition(self, condition: Condition) -> Condition:
-        """Return a condition with values that compare."""
+        """Resolve the fields and values of a condition."""
         match condition:
             case Not(inner):
                 return Not(self.condition(inner))
@@ -165,15 +167,19 @@ class _Resolver:
                 self._check_ordered(field, kinds)
                 low, high = (self._value(field, kinds, value) for value in (low, high))
                 if kind_of(low) != kind_of(high):
-                    raise self._bad(field, "both ends must be of one kind")
+                    raise self._bad(field, "both ends of BETWEEN must have the same type")
                 return Between(field, low, high)
             case StartsWith():
                 if TEXT not in kinds or field.name == STATUS:
-                    raise self._bad(field, f"{field.name!r} is no text that starts with any")
+                    raise self._bad(
+                        field,
+                        f"STARTS WITH cannot be used with {field.name!r}; it needs a text field"
+                        " other than status",
+                    )
                 return test
             case Contains():
                 if LIST not in kinds:
-                    raise self._bad(field, f"{field.name!r} is no list; compare it with =")
+                    raise self._bad(field, f"{field.name!r} is not a list; compare it with =")
                 return test
 
     def _check_ordered(self, field: Field, kinds: frozenset[AttributeKind]) -> None:
@@ -194,8 +200,8 @@ class _Resolver:
             raise self._bad(field, f"{name!r} is a list; write {name} CONTAINS 'like this'")
         wanted = " or ".join(f"a {_WORDS[kind]}" for kind in sorted(kinds))
         samples = " or ".join(_SAMPLES[kind] for kind in sorted(kinds - {LIST}))
-        what = f"{name!r} is {wanted}, as {samples}"
-        raise self._bad(field, f"{what}; it does not compare with a {_WORDS[kind_of(value)]}")
+        what = f"{name!r} is {wanted}, written {samples}"
+        raise self._bad(field, f"{what}; it cannot be compared with a {_WORDS[kind_of(value)]}")
 
     def _status(self, field: Field, value: Value) -> str:
         for status in self._statuses:
@@ -205,12 +211,12 @@ class _Resolver:
 
 
 def _letters(status: str) -> str:
-    """Return what the spellings of a status share: 'timed_out', 'TimedOut', 'timed out'."""
+    """Normalise the spelling of a status, so that 'timed_out' equals 'TimedOut' and 'timed out'."""
     return "".join(filter(str.isalnum, status.lower())).replace("canceled", "cancelled")
 
 
 def _by_kind(field: Field, values: Sequence[Value]) -> Condition:
-    """Ask for values of each kind by themselves."""
+    """Split an IN test into one test per kind of value."""
     of_kind: dict[AttributeKind, list[Value]] = {}
     for value in values:
         of_kind.setdefault(kind_of(value), []).append(value)

@@ -1,4 +1,4 @@
-"""The text of a query, cut into words, each with its place."""
+"""Split the text of a query into tokens, each with its offset."""
 
 from __future__ import annotations
 
@@ -19,31 +19,31 @@ _NUMBERS = _NAMES | frozenset(".:+-")
 
 
 class TokenKind(Enum):
-    """What a word may be."""
+    """The kind of a token."""
 
     NAME = "a name"
-    """A field or a word of the language: which one, its place says."""
+    """A field name or a keyword. The parser decides which from its position."""
     NUMBER = "a number"
-    """Whatever begins with a digit: numbers, datetimes, durations."""
+    """Anything that starts with a digit: a number, a datetime or a duration."""
     TEXT = "a text"
     SYMBOL = "a symbol"
     END = "the end"
 
 
 class Token(msgspec.Struct, frozen=True):
-    """One word. `text` is what a quoted text says, and else what is written."""
+    """One token. `text` is the token as written, or the contents of a quoted text."""
 
     kind: TokenKind
     text: str
     at: int
 
     def says(self, keyword: str) -> bool:
-        """Return whether this is a word of the language, in capitals or not."""
+        """Return whether this token is `keyword`, in any case."""
         return self.kind is TokenKind.NAME and self.text.upper() == keyword
 
 
 def bad(query: str, at: int, problem: str) -> BadQuery:
-    """Return an error that shows its place in the query."""
+    """Return a `BadQuery` whose message points to the offset `at` in the query."""
     start = query.rfind("\n", 0, at) + 1
     line = query[start:].partition("\n")[0]
     first = max(0, at - start - 60)
@@ -52,11 +52,11 @@ def bad(query: str, at: int, problem: str) -> BadQuery:
 
 
 def cut(query: str) -> list[Token]:
-    """Return the words of a query, and the end behind them. Raises `BadQuery`."""
+    """Return the tokens of a query, followed by an END token. Raises `BadQuery`."""
     try:
         size = len(query.encode())
     except UnicodeEncodeError:
-        raise BadQuery("the query holds a lone surrogate, which is no Unicode") from None
+        raise BadQuery("the query contains a lone surrogate, which is not valid Unicode") from None
     if size > QUERY_BYTES_MAX:
         raise BadQuery(f"the query has {size} bytes, over the limit of {QUERY_BYTES_MAX}")
     words: list[Token] = []
@@ -72,7 +72,7 @@ def cut(query: str) -> list[Token]:
 
 
 def _next(query: str, at: int) -> tuple[Token, int]:
-    """Return the word that begins at a place, and where the next one may."""
+    """Return the token that starts at `at`, and the offset after it."""
     char = query[at]
     if char in "'\"":
         return _quoted(query, at)
@@ -89,7 +89,7 @@ def _next(query: str, at: int) -> tuple[Token, int]:
             return Token(TokenKind.SYMBOL, _OTHER_SPELLINGS.get(symbol, symbol), at), at + len(
                 symbol
             )
-    raise bad(query, at, f"{char!r} has no meaning here")
+    raise bad(query, at, f"{char!r} is not allowed here")
 
 
 def _end(query: str, at: int, chars: frozenset[str]) -> int:
@@ -108,14 +108,14 @@ def _quoted(query: str, at: int) -> tuple[Token, int]:
         if not query.startswith(quote * 2, end):
             return Token(TokenKind.TEXT, quote.join(parts), at), end + 1
         start = end + 2
-    problem = f"this text has no end: a quote inside of a text is written twice, {quote * 2}"
+    problem = f"this text has no closing quote; a quote inside a text is written twice, {quote * 2}"
     raise bad(query, at, problem)
 
 
 def _typographically_quoted(query: str, at: int) -> tuple[Token, int]:
-    """Read a text in curly quotes. One that a letter follows is an apostrophe, and ends nothing."""
+    """Read a text in curly quotes. A quote that is followed by a letter is an apostrophe."""
     closing = _TYPOGRAPHIC_QUOTES[query[at]]
     for end in range(at + 1, len(query)):
         if query[end] in closing and not query[end + 1 : end + 2].isalnum():
             return Token(TokenKind.TEXT, query[at + 1 : end], at), end + 1
-    raise bad(query, at, "this text has no end; write it in straight quotes, 'like this'")
+    raise bad(query, at, "this text has no closing quote; write it in straight quotes, 'like this'")

@@ -1,1 +1,10 @@
-"""The run store: one SQLite database a replica, a fold of its log. docs/internals/store.md."""
+"""The run store: one SQLite database per replica, built from the committed batches of its log.
+
+- Writing: `applier` schedules transactions, `database` runs them, and `rows` has the statements.
+- Reading: `reader` serves the engine's look-ups, and `search` serves lists and counts.
+- Opening: `location` makes connections, and `validation` decides whether a database is usable.
+- Integrity: `scrubber` and `index_check` look for corruption, and `failures` classifies errors.
+- Copying: `checkpoint` moves a store between replicas, and `read_only_copy` serves offline tools.
+
+The rules are in docs/internals/store.md.
+"""

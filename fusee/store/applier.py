@@ -1,15 +1,13 @@
-"""Keeps a run store up to date: committed batches in, transactions at a pace beside the loop.
+"""Apply committed batches to the run store, in paced transactions on a background thread.
 
-    feed ──> queue ── begin ──> (aside) Database.apply ── wake ──> receive ── begin ──> ...
+One transaction runs at a time, and the next takes the batches that were fed meanwhile. The delay
+between transactions merges many changes of a run into one write of its row. Batches that do not fit
+in the queue are read back from the log later, so memory is bounded however slow the disk is.
 
-One transaction at a time; the next takes what was fed since. The wait between two makes many
-changes of a run one change of its row. What finds no room in the queue is read from the log when
-its turn comes, so memory is bounded however slow the disk is.
+The engine never blocks on a transaction. A failed transaction is logged once and retried, because
+the log still has its batches. Retries stop only if the store is corrupt or its disk fails.
 
-The engine never waits for any of this. A transaction that fails is told once and tried again, for
-the log has its batches. Only a store that is damaged, or whose disk fails, is left alone.
-
-All methods belong to the owner's thread.
+Call all methods on the engine's thread.
 """
 
 from __future__ import annotations
@@ -48,12 +46,15 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 RETRY_S = 1.0
 LOAD_S = 0.05
-"""The log of a group says nothing while it asks its disk. So soon it is asked again."""
+"""The retry delay while a replica's log is still reading the requested batches from disk."""
 SAVEPOINT_BYTES = 32 * MIB
 SAVEPOINT_S = 10.0
-"""A savepoint is a flush beside those of the log. Until there is one the log keeps its segments."""
+"""A savepoint is due after this many bytes or seconds.
+
+Each savepoint costs a flush, but the log must keep its segments until one covers them.
+"""
 MARK_S = 5.0
-"""So long a mark may take that another replica waits for."""
+"""How long to wait for a checkpoint mark when another replica needs a checkpoint."""
 HASTE_BYTES = 16 * MIB
 CLOSE_S_MAX = 10.0
 
@@ -61,7 +62,7 @@ Then = Callable[["BaseException | None"], object]
 
 
 class _Done(NamedTuple):
-    """How a transaction ended."""
+    """The outcome of a transaction."""
 
     batches: Sequence[Batch]
     is_savepoint: bool
@@ -70,15 +71,15 @@ class _Done(NamedTuple):
 
 
 class BatchApplier:
-    """Implements `engine.index.RunStore`."""
+    """Queues committed batches and applies them. Implements the engine's `RunStore` protocol."""
 
     queue_bytes_max = STORE_QUEUE_BYTES_MAX
     _mark_by_ns: int | None = None
-    """By then there is a checkpoint that another replica waits for."""
+    """The deadline for a checkpoint that another replica is waiting for."""
     _is_loading = False
-    """The log did not have the next batch at hand."""
+    """The log is still reading the next batch from disk."""
     _is_given_up = False
-    """What a transaction still brings would be taken for news of the next store."""
+    """The store was abandoned. A late result must not be mistaken for one of its successor."""
 
     def __init__(
         self,
@@ -96,17 +97,20 @@ class BatchApplier:
         pause: Callable[[], None] = no_pause,
         scrub: Callable[[], None] = no_pause,
     ) -> None:
-        """`read` returns committed batches from an op on, as `CommitLog.read` does.
+        """Create an applier for an open database.
 
-        `on_savepoint` is told up to which batch the store is durable, and its hash: the log needs
-        no batch up to there any more (RS-5). `at_mark` is called where the store stands at a mark
-        of the log, flushed, on the thread of its transactions; it raises nothing. `pause` lets the
-        owner's thread have the GIL, where transactions have a thread of their own. `scrub` is
-        called there behind those that nobody waits for, and raises nothing (RS-22).
+        `read` returns committed batches starting at an op, like `CommitLog.read`. `on_savepoint`
+        gets the op and hash of the last durable batch; the log may then discard batches up to it
+        (RS-5).
+
+        The other callbacks run on the transaction thread. `at_mark` is called when the store is
+        flushed at a checkpoint mark. `pause` yields the GIL to the engine's thread. `scrub` is
+        called after a transaction that no caller is waiting for (RS-22). `at_mark` and `scrub` must
+        not raise.
         """
         self.index = index
         self.failure: BaseException | None = None
-        """Why the last transaction failed, None if it did not."""
+        """The error of the last transaction, or None if it succeeded."""
         self._database = database
         self._loop, self._wake = loop, wake
         self._monotonic_ns = clock.monotonic_ns
@@ -121,7 +125,7 @@ class BatchApplier:
         self._taken_op = self._saved_op = applied_op
         self._fed_op: int = applied_op
         self.fed_bytes = self.marked_bytes = 0
-        """How much was fed, and how much up to the last mark."""
+        """The bytes that were fed in total, and up to the last checkpoint mark."""
         self._applied_bytes = self._saved_bytes = 0
         self._saved_ns = self._monotonic_ns()
         self._lag = Lag(applied_op, self._saved_ns)
@@ -133,7 +137,7 @@ class BatchApplier:
         self._waiting: list[tuple[int, Then]] = []
         self._is_closed = False
 
-    # ------------------------------------------------------------ what the engine sees
+    # ------------------------------------------------------------ the engine's interface
 
     def feed(self, batches: Sequence[Batch]) -> None:
         """Take the next committed batches, in order of op."""
@@ -159,12 +163,12 @@ class BatchApplier:
 
     @property
     def is_writing(self) -> bool:
-        """Whether a transaction is under way; behind `close`, one that hangs."""
+        """Whether a transaction is running. After `close`, that means it is hung."""
         return self._working is not None
 
     @property
     def bytes_behind(self) -> int:
-        """How much was fed and is not applied yet."""
+        """The bytes that were fed but not applied yet."""
         return self.fed_bytes - self._applied_bytes
 
     @property
@@ -176,9 +180,9 @@ class BatchApplier:
         return self.bytes_behind > STORE_BEHIND_BYTES_MAX or behind_s > STORE_BEHIND_S_MAX
 
     def when_applied(self, op: int, then: Then) -> None:
-        """Call `then` once the index has a batch; with the failure if it will not.
+        """Call `then(None)` once the store has applied `op`, or `then(error)` if it cannot.
 
-        One that is committed and not fed yet will be.
+        `op` may be a committed batch that has not been fed yet.
         """
         if self.index.applied_op >= op:
             then(None)
@@ -189,9 +193,10 @@ class BatchApplier:
             self._plan()
 
     def await_mark(self) -> bool:
-        """Make a checkpoint at the next mark, or in `MARK_S` without one; say if that is news.
+        """Request a checkpoint at the next mark, or after `MARK_S` if no mark arrives.
 
-        C-14: a group that waits for who is to take the checkpoint decides no mark.
+        Return whether the request is new. The deadline exists because a group that is waiting for
+        the checkpoint's recipient cannot commit a mark (C-14).
         """
         is_new = self._mark_by_ns is None
         if is_new:
@@ -200,10 +205,10 @@ class BatchApplier:
         return is_new
 
     def close(self, *, is_replaced: bool = False) -> None:
-        """Apply what is in the queue, make it durable, and let go of the database. Bounded.
+        """Apply the queued batches, make them durable, and close the database, in bounded time.
 
-        What a failing or hanging disk does not take is in the log. Where another store has taken
-        the place of this one nothing is written any more, and nothing waited for: the loop goes on.
+        Batches that a failing or hung disk does not accept remain in the log. With `is_replaced`,
+        another store has taken over, so this call writes nothing and does not block.
         """
         self._stop_timer()
         self._is_closed = True
@@ -213,17 +218,17 @@ class BatchApplier:
         if is_replaced or isinstance(self.failure, RunStoreDamaged):
             self._is_given_up = True
             self.index.close()
-            if self._working is None:  # Closed under its writer, SQLite would wait for that.
+            if self._working is None:  # SQLite's close would block until the writer finishes.
                 self._database.close()
             self._tell_waiting(EngineStopped())
         elif self._working is None:
             self._work(self._take(STORE_QUEUE_BYTES_MAX), is_savepoint=True).join(CLOSE_S_MAX)
             self._receive()
 
-    # ------------------------------------------------------------ one transaction after the other
+    # ------------------------------------------------------------ transactions
 
     def _plan(self) -> None:
-        """See to it that the next transaction begins in time."""
+        """Schedule the next transaction."""
         if self._working is not None or self._is_closed:
             return
         if isinstance(self.failure, RunStoreDamaged):
@@ -272,7 +277,7 @@ class BatchApplier:
         return self._mark_by_ns is not None and self._monotonic_ns() >= self._mark_by_ns
 
     def _take(self, bytes_max: int) -> list[Batch]:
-        """Take what the next transaction applies. It ends with a mark, where there is one."""
+        """Dequeue the next transaction's batches, stopping after a checkpoint mark."""
         if not self._queue and self._fed_op > self._taken_op:
             self._read_on(bytes_max)
         batches: list[Batch] = []
@@ -289,7 +294,7 @@ class BatchApplier:
         return batches
 
     def _read_on(self, bytes_max: int) -> None:
-        """Get from the log what has found no room in the queue; later, if it cannot be read now."""
+        """Refill the queue from the log. If the batches are not available, a later call retries."""
         try:
             found = self._read(OpNumber(self._taken_op + 1), bytes_max)
         except (OSError, AcknowledgedDataLost) as error:
@@ -304,7 +309,7 @@ class BatchApplier:
 
     def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> BackgroundJob:
         is_last = self._is_closed
-        # Who falls behind takes what the interpreter gives.
+        # A store that is falling behind stops yielding the GIL.
         is_hasty = is_last or self.bytes_behind > HASTE_BYTES
         self._database.pause = no_pause if is_hasty else self._pause
         has_mark = bool(batches) and batches[-1].kind == BatchKind.CHECKPOINT_MARK
@@ -323,7 +328,8 @@ class BatchApplier:
             except BaseException as raised:
                 self.index.has_flush_failed |= is_of_a_flush(raised)
                 error = judged(raised)
-                # One that is written no more is made up for, too (C-17). Before it closes: RS-29.
+                # An unwritable store counts as damaged, so that it is replaced (C-17). Mark it
+                # before the close, which must not copy its WAL (RS-29).
                 self.index.note(error)
             if is_last:
                 self.index.close()
@@ -335,10 +341,10 @@ class BatchApplier:
         return working
 
     def _receive(self) -> None:
-        """Learn how a transaction ended."""
+        """Handle the outcome of a transaction, on the engine's thread."""
         done, self._done = self._done, None
         if done is None:
-            return  # It was waited for, and has been heard of.
+            return  # `close` has already handled it.
         self._working = None
         if self._is_given_up:
             self._database.close()
@@ -350,7 +356,7 @@ class BatchApplier:
 
     def _applied(self, done: _Done) -> None:
         if self.failure is not None:
-            LOGGER.warning("the run store is written again")
+            LOGGER.warning("the run store is writable again")
             self.failure = None
         state = self.index.state = self._database.state
         self._applied_bytes += _size_bytes(done.batches)
@@ -363,7 +369,7 @@ class BatchApplier:
             self._on_savepoint(OpNumber(state.applied_op), state.applied_hash)
         if self._is_closed:
             self._tell_waiting(EngineStopped())
-            return  # There is nothing left to look at.
+            return  # The database is closed.
         waiting, self._waiting = self._waiting, []
         for op, then in waiting:
             self.when_applied(op, then)
@@ -376,7 +382,10 @@ class BatchApplier:
         assert error is not None
         if type(self.failure) is not type(error):
             LOGGER.error(
-                "the run store falls behind, the log keeps what it lacks: %s", error, exc_info=error
+                "cannot write to the run store, so it is falling behind; the log keeps the missing"
+                " batches: %s",
+                error,
+                exc_info=error,
             )
         before, self.failure = self.failure, error
         if before is not None or isinstance(error, RunStoreDamaged):

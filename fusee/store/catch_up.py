@@ -1,4 +1,4 @@
-"""Bringing a run store that no engine feeds up to the end of the log beside it."""
+"""Bring a run store up to the end of its log, without an engine."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ if TYPE_CHECKING:
 
 
 def follow(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None:
-    """Apply what a store lacks of a log, all of which comes, from the batch behind `begin` on.
+    """Apply the batches that a store lacks. `batches` is the whole log after `begin`.
 
-    Raises `DirectoryRefused` where they do not belong together (RS-6), and what `batches` raises.
+    Raises `DirectoryRefused` if the store and the log do not belong together (RS-6), and whatever
+    `batches` raises.
     """
     state = database.state
     known = {begin.op: begin.hash}
@@ -42,11 +43,11 @@ def follow(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None
         database.apply(lacking)
     except sqlite3.OperationalError as error:
         raise DirectoryRefused(
-            f"the run store cannot be brought up to date: {error}. See to the free space where it"
-            " lies, and where temporary files go (TMPDIR), then try again"
+            f"the run store cannot be brought up to date: {error}. Check the free space on its"
+            " disk and in TMPDIR, then try again"
         ) from error
     except (RunStoreDamaged, sqlite3.DatabaseError) as error:
         raise DirectoryRefused(
-            f"the run store cannot be used with the log beside it: {error}. Bring both back from"
-            " one backup; in a group, take the directory of another replica"
+            f"the run store cannot be used with the log in its directory: {error}. Restore both"
+            " from the same backup; in a group, use the directory of another replica"
         ) from error

@@ -1,9 +1,9 @@
-"""The writing side of a run store: any number of batches in one transaction.
+"""The write side of a run store: apply any number of batches in one transaction.
 
-A transaction is a handful of statements, however many rows it changes; see `packing`. The state of
-the store is in it too, so all of it holds or nothing (RS-3).
+A transaction takes a handful of statements however many rows it changes; see `row_packer`. It also
+updates the store's state, so the rows and the state change atomically (RS-3).
 
-Belongs to one thread at a time.
+Use a `Database` from one thread at a time.
 """
 
 from __future__ import annotations
@@ -38,35 +38,36 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
 
 HOT_RUNS_MAX = 10_000
-"""So many rows of runs that are awake are remembered between transactions: some 5 MiB."""
+"""The most rows of awake runs that are cached between transactions, about 5 MiB."""
 
 _WRITE_STATE = "INSERT OR REPLACE INTO state VALUES (1, ?, ?, ?)"
 _encode = msgspec.msgpack.Encoder().encode
 
 
 class Database:
-    """One database that takes batches. `opening` makes it."""
+    """A database to which batches are applied. `validation.open_database` creates it."""
 
     def __init__(self, connection: sqlite3.Connection, state: StoreState, file_op: int = 0) -> None:
         self.state = state
-        """As of the last transaction."""
+        """The state after the last transaction."""
         self.changed_rows = 0
-        """How many rows of runs it wrote."""
+        """The number of run rows that the last transaction wrote."""
         self.connection = connection
         self.pause = no_pause
-        """Called now and then while batches are applied; see `engine.fold.paced`."""
+        """Called periodically while batches are applied, to yield the GIL."""
         self._file_op = file_op
-        """Up to here the file itself holds the store, whatever became of its WAL."""
+        """The last op that the main file holds without its WAL."""
         self._hot: dict[RunKey, tuple[RunRow, int]] = {}
 
     def apply(self, batches: Iterable[Batch], *, is_savepoint: bool = False) -> None:
-        """Take the next committed batches, all or none.
+        """Apply the next committed batches atomically.
 
-        A savepoint is durable when this returns, and so is whatever was applied before it.
-        Raises `RunStoreDamaged`, `sqlite3.Error` and `OSError`; then nothing has changed.
+        If `is_savepoint` is true, this transaction and all earlier ones are durable on return.
+        Raises `RunStoreDamaged`, `sqlite3.Error` or `OSError`, and then nothing has changed.
         """
         execute = self.connection.execute
-        # Before each transaction, not after a savepoint: behind a commit nothing may fail.
+        # Set it before each transaction, instead of resetting it after a savepoint: nothing may
+        # fail after the commit.
         execute(f"PRAGMA synchronous = {'FULL' if is_savepoint else 'NORMAL'}")
         execute("BEGIN IMMEDIATE")
         try:
@@ -85,10 +86,10 @@ class Database:
             self._write_back()
 
     def _write_back(self) -> None:
-        """Copy the WAL into the file, which the next transaction says (RS-19).
+        """Copy the WAL into the main file. The next transaction records that it did (RS-19).
 
-        It may fail, for what is in the WAL is durable. But the transaction has succeeded: who heard
-        of a failure now would bring its batches again.
+        Errors are ignored, since the WAL is durable. The transaction has succeeded, and reporting a
+        failure now would make the caller apply its batches twice.
         """
         with suppress(sqlite3.Error, MemoryError):
             found = self.connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
@@ -97,11 +98,11 @@ class Database:
                 self._file_op = self.state.applied_op
 
     def close(self) -> None:
-        """Let go of the database."""
+        """Close the connection."""
         self.connection.close()
 
     def _take(self, batches: Iterable[Batch]) -> StoreState:
-        """Write what batches do to the rows, and return the state behind the last."""
+        """Write the rows that the batches change, and return the resulting state."""
         self.changed_rows = 0
         fold = Fold(self.state, self.pause)
         for kind, alike in groupby(batches, attrgetter("kind")):
@@ -131,7 +132,7 @@ class Database:
         return self._delete(fold.state, fold.deleted)
 
     def _delete_old(self, state: StoreState) -> StoreState:
-        """Delete runs whose time is over (RS-9)."""
+        """Delete the runs whose retention has expired (RS-9)."""
         left = GONE_AT_ONCE_MAX
         while old := read_expired(self.connection, state.ts_us, min(left, ROWS_AT_ONCE_MAX)):
             state = self._delete(state, old)
@@ -139,7 +140,7 @@ class Database:
         return state
 
     def _delete(self, state: StoreState, runs: Sequence[tuple[RunRow, int]]) -> StoreState:
-        """Delete runs with what is theirs, all but their last ordinals."""
+        """Delete runs and their data, keeping only the last run number of each ID."""
         if not runs:
             return state
         gone = read_gone(self.connection, {hash_of_id(row.id) for row, _ in runs})
@@ -152,7 +153,7 @@ class Database:
         return state
 
     def _remember(self, changes: Iterable[Change]) -> None:
-        """Keep the rows of runs that will soon change again."""
+        """Cache the rows of awake runs, which will soon change again."""
         hot = self._hot
         for change in changes:
             row = change.row
@@ -160,6 +161,6 @@ class Database:
             hot.pop(key, None)
             if row.awake:
                 hot[key] = row, change.digest
-        # In one go: each new look for the first key of a dict passes all that were deleted.
+        # Use one iterator: each new search for a dict's first key skips all deleted entries again.
         for key in list(islice(hot, max(0, len(hot) - HOT_RUNS_MAX))):
             del hot[key]

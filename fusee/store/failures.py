@@ -1,4 +1,4 @@
-"""What an error of SQLite means for a run store: damage, a disk that fails, or one that is full."""
+"""Classify SQLite errors as corruption, a failing disk or a full disk."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from fusee.base.errors import EngineError, Overloaded, RunStoreDamaged, StorageF
 
 _DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
 _OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
-"""What is said of a value that damage has made another type of. Neither has a code of its own."""
+"""SQLite's messages for a value whose type was corrupted. Neither has its own error code."""
 
 
 def is_damage(error: BaseException) -> bool:
-    """Whether the file is at fault. A failing disk or a lack of descriptors may hide a good one."""
+    """Whether the file is corrupt. An I/O error or a lack of descriptors does not show that."""
     if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_OF_NO_TYPE):
         return True
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF
@@ -20,15 +20,15 @@ def is_damage(error: BaseException) -> bool:
 
 
 def is_of_a_flush(error: BaseException) -> bool:
-    """Whether writes may be lost that had succeeded."""
+    """Whether a flush failed, so that writes that had succeeded may be lost."""
     return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_IOERR_FSYNC
 
 
 def judged(error: BaseException) -> BaseException:
-    """Return `RunStoreDamaged` for a transaction that must not be tried again, else its error.
+    """Return `RunStoreDamaged` if the failed transaction must not be retried, else `error`.
 
-    A full disk may pass. After a failed flush nobody knows what the disk holds, and the next one
-    would succeed.
+    A full disk is temporary. After a failed flush the disk's contents are unknown, and a second
+    flush would falsely report success.
     """
     if not isinstance(error, sqlite3.Error):
         return error
@@ -39,15 +39,15 @@ def judged(error: BaseException) -> BaseException:
 
 
 def unreadable(error: BaseException) -> EngineError:
-    """Return what those hear whose list cannot be read."""
+    """Return the error for a list or count that cannot read the store."""
     return EngineError(f"the run store cannot be read: {error}")
 
 
 def told(error: BaseException) -> EngineError:
-    """Return what those hear who wait for a store whose transactions fail."""
+    """Return the error for callers that are waiting for a store whose transactions fail."""
     if isinstance(error, RunStoreDamaged):
         return error
     text = f"the run store lacks the newest records, and cannot be written now: {error!r}"
     if isinstance(error, sqlite3.Error) and "disk is full" in str(error):
-        return StorageFull(f"{text}. Nothing is lost. Make room on its disk, and ask again")
-    return Overloaded(f"{text}. Nothing is lost; ask again later")
+        return StorageFull(f"{text}. Nothing is lost. Free space on its disk, and try again")
+    return Overloaded(f"{text}. Nothing is lost; try again later")

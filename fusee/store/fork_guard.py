@@ -1,6 +1,6 @@
-"""Connections that a forked child has of its parent: it neither closes nor adds to them (RS-31).
+"""Keep a forked child from closing or reopening its parent's SQLite files (RS-31).
 
-SQLite keeps in memory which locks its process has. A child has that memory, and none of the locks.
+SQLite tracks its process's file locks in memory. A child inherits that memory, but not the locks.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 _own: WeakKeyDictionary[sqlite3.Connection, tuple[int, int]] = WeakKeyDictionary()
-"""Those that are open, with device and inode of their files."""
+"""The open connections, with the device and inode of their files."""
 _inherited: dict[sqlite3.Connection, tuple[int, int]] = {}
 
 
 def opened(connection: sqlite3.Connection, path: Path) -> None:
-    """Note a connection to a file."""
-    with suppress(FileNotFoundError):  # Then nobody finds it by that name any more.
+    """Register a connection to a file."""
+    with suppress(FileNotFoundError):  # A deleted file cannot be reopened.
         _own[connection] = fork.identity(path)
 
 
 def let_go(connection: sqlite3.Connection) -> bool:
-    """Forget a connection; return whether this process may close it."""
+    """Unregister a connection. Return whether this process may close it."""
     _own.pop(connection, None)
     return connection not in _inherited
 
 
 def check_not_inherited(path: Path) -> None:
-    """Raise `DirectoryRefused` for a file of which this process would take no lock."""
+    """Raise `DirectoryRefused` if the file was open at the fork, so SQLite would not lock it."""
     if _inherited and fork.identity(path) in _inherited.values():
         raise DirectoryRefused(
             f"{path} was open when this process was forked, so SQLite cannot lock it here. Fork"
-            " before any engine opens it, or start the process anew (multiprocessing: 'spawn')"
+            " before any engine opens it, or start a fresh process (multiprocessing: 'spawn')"
         )
 
 
@@ -51,7 +51,7 @@ def _keep_open_in_child() -> None:
     import ctypes
 
     for connection in inherited:
-        # A reference that nobody has: all others end with the interpreter, which closes it then.
+        # Leak a reference. Otherwise the interpreter would close the connection at exit.
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(connection))
 
 

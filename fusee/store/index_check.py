@@ -1,7 +1,7 @@
-"""Whether the indexes of a run store still lead to its runs (RS-22).
+"""Check that the indexes of a run store still contain every run (RS-22).
 
-Checksums are of rows. A run that the index of due times has lost would sleep for ever.
-SQLite's own `integrity_check` sees that too, but only of a whole table at once.
+Checksums cover rows only. A run that is missing from the index of due times would sleep forever.
+SQLite's `integrity_check` finds that too, but only for a whole table at once.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ INDEXES = {
         "closed_us + retention_s * 1000000 = run.closed_us + run.retention_s * 1000000",
     ),
 }
-"""Of each index of `runs`: which runs it has, and by what one is found there."""
+"""For each index of `runs`: the condition for being in it, and the key that finds a run."""
 
 _IS_LOST = " OR ".join(
     f"({has} AND NOT EXISTS (SELECT 1 FROM runs INDEXED BY {index}"
@@ -51,19 +51,25 @@ _COUNT_ATTRIBUTES = "SELECT count(*) FROM attributes WHERE number > ? AND number
 
 
 def check_indexed(connection: sqlite3.Connection, after: int, last: int) -> None:
-    """Look for the runs between two numbers in each index. Raises `RunStoreDamaged`."""
+    """Check that every index has the runs numbered in (`after`, `last`].
+
+    Raises `RunStoreDamaged`.
+    """
     lost = connection.execute(_LOST, (after, last)).fetchone()
     if lost is not None:
         raise RunStoreDamaged(f"an index of the run store has lost run {lost[0]}/{lost[1]}")
 
 
 def check_attributes(connection: sqlite3.Connection, after: int, runs: Sequence[RunRow]) -> None:
-    """Hold the next runs behind a number against `attributes`. Raises `RunStoreDamaged`."""
+    """Compare the runs that follow `after` with the `attributes` table.
+
+    Raises `RunStoreDamaged`.
+    """
     (there,) = connection.execute(_COUNT_ATTRIBUTES, (after, runs[-1].number)).fetchone()
     wanted = found = 0
-    for rows, values in bound_rows(runs):  # SQLite compares: each row fetched costs the GIL.
+    for rows, values in bound_rows(runs):  # Compare in SQL: each fetched row releases the GIL.
         asked = f"SELECT count(*), sum({_HAS_ATTRIBUTE}) FROM ({rows})"
         more_wanted, more_found = connection.execute(asked, values).fetchone()
         wanted, found = wanted + more_wanted, found + more_found
     if not wanted == found == there:
-        raise RunStoreDamaged("the index of search attributes differs from what the runs have")
+        raise RunStoreDamaged("the index of search attributes does not match the runs")

@@ -1,16 +1,16 @@
-"""Where a database lies: in a file, or in memory. Gives out its connections.
+"""Open connections to a run store's database, which is in a file or in memory.
 
-What they are set to, and why:
+The connection settings, and their reasons:
 
-- WAL: readers go on while a transaction is applied, and it costs no flush.
-- synchronous NORMAL: a power cut takes back the last transactions, whole, and damages nothing. The
-  log has them. Savepoints ask for FULL.
-- fullfsync: on macOS a plain fsync leaves data in the disk's cache. Other systems ignore it.
-- The WAL is copied into the file behind savepoints, and not when SQLite thinks fit: see RS-19.
-- Pages of 4 KiB: what a disk writes. Larger ones save 3 % of the space, and each row that changes
-  costs a whole one.
-- No mmap: a failing disk would end the process (SIGBUS) where now a statement fails, and pages of
-  the file would count as memory of the process. Instead 8 MiB of cache a connection.
+- WAL mode: readers continue during a transaction, and a commit needs no flush.
+- `synchronous = NORMAL`: a power cut rolls back the last transactions, which the log still has, and
+  corrupts nothing. Savepoints use FULL.
+- `fullfsync`: on macOS a plain fsync leaves data in the disk's cache. Other systems ignore it.
+- No automatic WAL checkpoints: the WAL is copied into the file only after savepoints (RS-19).
+- Pages of 4 KiB, the unit that a disk writes. Larger pages save 3 % of the space, but each changed
+  row costs a whole page.
+- No mmap: a failing disk would kill the process with SIGBUS instead of failing a statement, and the
+  file's pages would count as process memory. Each connection has an 8 MiB cache instead.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ if sys.platform != "win32":
 FILE = "runs.db"
 OLD = ".old"
 _DAMAGED = "-damaged"
-"""A file of this ending says that the one beside it was found damaged."""
+"""The suffix of the marker file that says that a database was found damaged."""
 _SIDES = ("", "-wal", "-shm", _DAMAGED)
 _SETTINGS = """
 PRAGMA synchronous = NORMAL;
@@ -49,24 +49,26 @@ PRAGMA journal_size_limit = 67108864;
 PRAGMA cache_size = -8192;
 """
 _unmarked: set[Path] = set()
-"""Files that were found damaged while their disk took no mark. One file has many
-`FileLocation`s."""
+"""Damaged files whose marker could not be written.
+
+The set is global, because one file can have several `FileLocation` objects.
+"""
 
 
 def file_of(store_op: int) -> str:
-    """Return which file is in force, by `store_op` of the superblock.
+    """Return the name of the active database file, given the superblock's `store_op`.
 
-    One that is built of a checkpoint gets a name of its own: until the superblock says so, the
-    one before it counts.
+    A store that is built from a checkpoint gets a new name, so the previous store stays valid until
+    the superblock switches to the new one.
     """
     return f"runs-{store_op}.db" if store_op else FILE
 
 
 class DatabaseLocation(Protocol):
-    """What holds one database."""
+    """The location of one database."""
 
     name: str
-    """For people."""
+    """The name to use in messages."""
 
     @property
     def is_empty(self) -> bool:
@@ -76,21 +78,20 @@ class DatabaseLocation(Protocol):
     def connect(self) -> sqlite3.Connection:
         """Return a connection in autocommit mode, for one thread at a time.
 
-        Raises `sqlite3.DatabaseError` for what is no database.
-
-        Those in memory are one and the same, so all their threads must be one as well.
+        Raises `sqlite3.DatabaseError` if the file is not a database. An in-memory database has only
+        one connection, so all its users must share a thread.
         """
         ...
 
     def peek(self) -> Iterator[sqlite3.Connection]:
-        """Yield connections that change nothing: to the file alone, then to it with its WAL.
+        """Yield read-only connections: first to the main file alone, then to it with its WAL.
 
-        None where there is no WAL.
+        Yield nothing if there is no WAL.
         """
         ...
 
     def set_aside(self) -> None:
-        """Begin anew; what is there stays beside it, for people. Nothing has it open."""
+        """Move the database away, keeping it for inspection. It must not be open."""
         ...
 
     @property
@@ -99,16 +100,16 @@ class DatabaseLocation(Protocol):
         ...
 
     def condemn(self) -> None:
-        """Remember that the database is damaged, for whoever opens it next (RS-13)."""
+        """Record that the database is damaged, for the next process that opens it (RS-13)."""
         ...
 
     def renew_wal(self) -> None:
-        """Make durable what can be read of the WAL (RS-29). Nothing has it open."""
+        """Make the readable contents of the WAL durable (RS-29). The database must not be open."""
         ...
 
 
 class FileLocation:
-    """A file in the directory of an engine, which is locked."""
+    """A database file in an engine's locked directory."""
 
     def __init__(self, directory: Path, file: str = FILE) -> None:
         self._directory = directory
@@ -121,7 +122,7 @@ class FileLocation:
         return not self._path.exists()
 
     def connect(self) -> sqlite3.Connection:
-        """Open the file, or make it, readable for its owner only."""
+        """Open the file, or create it with access for its owner only."""
         if self.is_empty:
             _unmarked.discard(self._path)
             os.close(os.open(self._path, os.O_CREAT | os.O_WRONLY, 0o600))
@@ -135,11 +136,14 @@ class FileLocation:
 
     @contextmanager
     def _sparing_the_file(self) -> Generator[None]:
-        """RS-29: the last connection copies the WAL into the file, unless it may not write."""
+        """Keep a close from copying a damaged store's WAL into the file (RS-29).
+
+        SQLite does that when the last connection closes, unless that one is read-only.
+        """
         with ExitStack() as last:
             with suppress(sqlite3.Error, OSError):
                 if self.is_condemned and not self.is_empty:
-                    self.condemn()  # The disk may take a mark by now.
+                    self.condemn()  # The disk may accept the marker by now.
                     last.enter_context(self._reading("mode=ro")).execute("PRAGMA user_version")
             yield
 
@@ -151,7 +155,7 @@ class FileLocation:
         return closing(sqlite3.connect(f"file:///{path}?{how}", uri=True))
 
     def peek(self) -> Iterator[sqlite3.Connection]:
-        """Read the file. Any other connection would write the WAL into it when it is closed."""
+        """Connect read-only, because closing a writable connection copies the WAL into the file."""
         if self.is_empty or not self._side("-wal").exists():
             return
         for how in ("immutable=1", "mode=ro"):
@@ -159,7 +163,7 @@ class FileLocation:
                 yield connection
 
     def set_aside(self) -> None:
-        """Rename the file and what SQLite keeps beside it."""
+        """Rename the file and its companion files."""
         for side in _SIDES:
             if self._side(side).exists():
                 self._side(side).replace(self._side(OLD + side))
@@ -167,18 +171,18 @@ class FileLocation:
 
     @property
     def is_condemned(self) -> bool:
-        """Whether there is a mark beside the file."""
+        """Whether the file is marked as damaged."""
         return self._path in _unmarked or self._side(_DAMAGED).exists()
 
     def condemn(self) -> None:
-        """Put a mark beside the file. Where the disk takes none, the next one finds the damage."""
+        """Create the marker file. If that fails, the next process finds the damage itself."""
         _unmarked.add(self._path)
         with suppress(OSError):
             self._side(_DAMAGED).touch(mode=0o600)
             _unmarked.discard(self._path)
 
     def renew_wal(self) -> None:
-        """Write the WAL anew: the cache may show pages that a failed flush has left unwritten."""
+        """Rewrite the WAL, since the page cache may hold pages that a failed flush never wrote."""
         wal, new = self._side("-wal"), self._side("-wal.new")
         if not wal.exists():
             return
@@ -190,18 +194,20 @@ class FileLocation:
                     sync_file(file.fileno())
                 new.replace(wal)
             finally:
-                new.unlink(missing_ok=True)  # It would keep the last room of a full disk.
+                new.unlink(missing_ok=True)  # It would use up the last space on a full disk.
         sync_directory(self._directory)
 
     @contextmanager
     def _kept_from_others(self) -> Generator[None]:
-        """Take SQLite's lock of the file. Raises `OSError` where somebody else has it open.
+        """Take SQLite's lock on the file. Raises `OSError` if another connection has it open.
 
-        That one would go on with the old WAL, and copy it into the file by the index of the new.
+        That connection would keep using the old WAL, and copy it into the file with the new WAL's
+        index.
         """
         if _is_open_here(self._path):
-            # Not even tried: closing a descriptor ends all locks that the process has of its file.
-            raise OSError("somebody else in this process has it open")
+            # Do not even open the file: closing any descriptor releases all of the process's locks
+            # on it.
+            raise OSError("another connection in this process has it open")
         with self._path.open("r+b") as file:
             try:
                 fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -214,7 +220,7 @@ class FileLocation:
 
 
 class MemoryLocation:
-    """Memory, for engines without a directory."""
+    """An in-memory database, for an engine without a directory."""
 
     name = ":memory:"
 
@@ -223,7 +229,7 @@ class MemoryLocation:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nobody has asked for it yet."""
+        """Whether no connection has been opened yet."""
         return self._connection is None
 
     def connect(self) -> sqlite3.Connection:
@@ -243,25 +249,26 @@ class MemoryLocation:
     is_condemned = False
 
     def condemn(self) -> None:
-        """It ends with the process."""
+        """Do nothing: the database ends with the process."""
 
     def renew_wal(self) -> None:
         """There is no WAL."""
 
 
 class Connection(sqlite3.Connection):
-    """Closes itself when nobody has it any more, as after an engine that could not close.
+    """A connection that closes itself silently when it is garbage collected.
 
-    So does its base. But that warns of it from Python 3.13 on, where no warning helps anybody.
+    That happens after an engine failed to close. From Python 3.13 on, the base class would emit a
+    warning that the user cannot act on.
     """
 
     around_close: Callable[[], AbstractContextManager[None]] = nullcontext
-    """What its place does around its end."""
+    """A context manager that the location wraps around the close."""
     directory: Path | None = None
     """The directory of its files; None for a database in memory."""
 
     def close(self) -> None:
-        """Let go of the database, unless it is that of a parent (RS-31)."""
+        """Close the connection, unless it was inherited from a parent process (RS-31)."""
         if not fork_guard.let_go(self):
             return
         around, self.around_close = self.around_close, nullcontext
@@ -284,11 +291,11 @@ def sync_directory_of(connection: sqlite3.Connection) -> None:
 
 
 def _is_open_here(path: Path) -> bool:
-    """Return whether this process has a descriptor of a file, where the system lists them."""
+    """Return whether this process has the file open, on systems that list descriptors."""
     wanted = path.stat()
     with suppress(FileNotFoundError):
         for listed in Path("/dev/fd").iterdir():
-            with suppress(OSError):  # It is closed by now, as that of the list itself.
+            with suppress(OSError):  # It is already closed, like the listing's own descriptor.
                 fd = int(listed.name)
                 if os.path.samestat(os.fstat(fd), wanted) and not _only_names(fd):
                     return True
@@ -296,7 +303,7 @@ def _is_open_here(path: Path) -> bool:
 
 
 def _only_names(fd: int) -> bool:
-    """Such a descriptor can neither read nor lock: it is no connection."""
+    """Whether `fd` is an `O_PATH` descriptor, which cannot read or lock and is not SQLite's."""
     return sys.platform == "linux" and bool(fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_PATH)
 
 

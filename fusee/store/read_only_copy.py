@@ -1,12 +1,12 @@
-"""A copy of a run store that is somebody else's, or nobody's just now: to be read by anybody.
+"""Read a run store through a temporary copy, whether or not an engine has it open.
 
-SQLite writes beside a database that it only reads, and a reader must not change a directory that is
-not its own (RS-17). So both files are copied to where temporary files go:
+SQLite writes companion files even when it only reads, and a reader must not change a directory that
+it does not own (RS-17). The database and then its WAL are therefore copied to a temporary
+directory.
 
-    the WAL's header ── the database ── the WAL ── the header again: the same?
-
-An engine may write meanwhile. What it writes back into the database while that is copied is in the
-WAL too, and counts from there, as long as it is the same WAL.
+An engine may write meanwhile. Any page that it copies into the database during the copy is also in
+the WAL, which takes precedence, provided that the WAL was not restarted. The WAL's header is
+compared before and after the copy to check that.
 """
 
 from __future__ import annotations
@@ -31,23 +31,23 @@ if TYPE_CHECKING:
     from fusee.store.database import Database
 
 TRIES_MAX = 5
-"""A WAL begins anew each 16 MiB that an engine has written, if nobody reads."""
+"""The most attempts to copy. Without readers, the WAL restarts every 16 MiB of writes."""
 _WAL_HEADER_BYTES = 32
 
 
 def open_copy(directory: Path, superblock: Superblock, begin_op: int) -> Database:
-    """Open a copy of the run store in force in a directory whose log begins behind a batch.
+    """Open a copy of a directory's active run store. The log starts after batch `begin_op`.
 
-    Its files are gone already, and their space is free once it is closed. Raises `StoreRejected`
-    where the store is missing or not believed (RS-6), `DirectoryRefused` where it cannot be read
-    now, and OSError.
+    The copy's files are already unlinked, so closing it frees their space. Raises `StoreRejected`
+    if the store is missing or invalid (RS-6), `DirectoryRefused` if it cannot be read now, and
+    `OSError`.
     """
     place = CopyLocation(directory, file_of(superblock.store_op))
     if begin_op == 0 and place.is_condemned:
         raise StoreRejected(
-            f"{place.name} was found damaged; the log beside it has it all", CONDEMNED
+            f"{place.name} was found damaged; the log still has all its data", CONDEMNED
         )
-    # A copy is never built anew here, whatever the log could do.
+    # A copy is never rebuilt here, even if the log would allow it.
     return open_database(place, superblock.group_id, base_op=max(begin_op, 1))
 
 
@@ -72,12 +72,12 @@ class CopyLocation:
         return self._connection
 
     def peek(self) -> Iterator[sqlite3.Connection]:
-        """Its owner may be writing it."""
+        """Yield nothing: the owner may be writing the file."""
         yield from ()
 
     def set_aside(self) -> None:
-        """It is not ours."""
-        raise AssertionError(f"{self.name} is of another's directory")
+        """Fail: a reader must not move the owner's files."""
+        raise AssertionError(f"{self.name} is in a directory that this process does not own")
 
     @property
     def is_condemned(self) -> bool:
@@ -85,19 +85,19 @@ class CopyLocation:
         return self._original.is_condemned
 
     def condemn(self) -> None:
-        """Its owner will find out."""
+        """Do nothing: the owner will find the damage itself."""
 
     def renew_wal(self) -> None:
-        """Nobody counts on a copy."""
+        """Do nothing: a copy need not be durable."""
 
 
 def _copied(path: Path) -> sqlite3.Connection:
-    """Return a connection to a copy whose files have no names any more: nothing is left behind."""
+    """Return a connection to a copy whose files are unlinked, so that nothing is left behind."""
     try:
         with tempfile.TemporaryDirectory(prefix="fusee-") as place:
             _copy(path, Path(place) / path.name)
             connection = FileLocation(Path(place), path.name).connect()
-            # Else it would look for its files by name.
+            # Otherwise SQLite would look its files up by name again.
             connection.execute("PRAGMA locking_mode = EXCLUSIVE")
             connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()
             return connection
@@ -105,9 +105,9 @@ def _copied(path: Path) -> sqlite3.Connection:
         if error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
         raise DirectoryRefused(
-            f"{path} is copied to be read, and {tempfile.gettempdir()} has no room for its"
-            f" {path.stat().st_size // MIB + 1} MiB. Free some, or set TMPDIR to a directory that"
-            " has it"
+            f"{path} must be copied to be read, but {tempfile.gettempdir()} has no room for its"
+            f" {path.stat().st_size // MIB + 1} MiB. Free some space, or set TMPDIR to a larger"
+            " directory"
         ) from error
 
 
@@ -117,13 +117,13 @@ def _copy(path: Path, to: Path) -> None:
         before = _header(wal)
         shutil.copyfile(path, to)
         _wal_of(to).unlink(missing_ok=True)
-        with suppress(FileNotFoundError):  # None was there, or it has gone meanwhile.
+        with suppress(FileNotFoundError):  # There is no WAL, or it was just removed.
             shutil.copyfile(wal, _wal_of(to))
         if _header(wal) == before:
             return
     raise DirectoryRefused(
-        f"{path} changes faster than it can be copied: its engine writes much. Try again later, or"
-        " close that first"
+        f"{path} changes faster than it can be copied: its engine is busy. Try again later, or"
+        " stop the engine first"
     )
 
 
@@ -132,7 +132,7 @@ def _wal_of(path: Path) -> Path:
 
 
 def _header(wal: Path) -> bytes | None:
-    """Return what tells one WAL from the next, None if there is none."""
+    """Return the WAL's header, which changes when the WAL restarts, or None without a WAL."""
     try:
         with wal.open("rb") as file:
             return file.read(_WAL_HEADER_BYTES)

@@ -1,8 +1,8 @@
-"""The reading side of a run store: looks up what memory does not hold.
+"""The read side of a run store: look up the runs that the engine does not hold in memory.
 
-Each statement has one row for an answer, since each row that SQLite hands over gives the GIL away.
-Has a connection of its own, so that a look-up waits for no transaction. What it returns may be
-newer than `applied_op` says, never older. Each row is checked before it is believed (RS-7).
+Each statement returns one row, because SQLite releases the GIL for every row that it returns. The
+reader has its own connection, so a look-up never waits for a transaction. Results may be newer than
+`applied_op`, but never older. Every row's checksum is verified (RS-7).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _ONE = "SELECT * FROM runs WHERE id = ? AND ordinal = ?"
 
 
 def _twice(what: str, where: str = "1") -> str:
-    """Return two columns: what each of two indexes says of the runs of an ID (RS-23)."""
+    """Return two SQL columns that ask the same question of both indexes by ID (RS-23)."""
     return ", ".join(
         f"(SELECT {what} FROM runs INDEXED BY {index} WHERE id = :id AND {where})"
         for index in ("runs_by_id", "runs_by_id_twin")
@@ -68,7 +68,7 @@ _decode_awake = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
 
 
 class Reader:
-    """Implements `engine.index.RunIndex` for the thread that has it."""
+    """Implements the engine's `RunIndex` protocol. Use it from one thread."""
 
     def __init__(
         self,
@@ -78,15 +78,15 @@ class Reader:
     ) -> None:
         """`on_damage` is called when the database proves to be damaged (RS-13)."""
         self.state = state
-        """As far as the owner has been told. `keeper` brings it up to date."""
+        """The last state that `BatchApplier` has reported."""
         self._connection = connection
         self._on_damage = on_damage
         self.has_flush_failed = False
-        """Set by whoever writes, on its thread. Then no row is believed any more (RS-30)."""
+        """Set on the writer's thread after a failed flush. No row is trusted after that (RS-30)."""
 
     @property
     def applied_op(self) -> int:
-        """Every batch up to this op is in what the calls below return."""
+        """The results of all look-ups include every batch up to this op."""
         return self.state.applied_op
 
     @property
@@ -101,7 +101,7 @@ class Reader:
 
     @property
     def last_number(self) -> int:
-        """How many runs have begun."""
+        """How many runs have been started."""
         return self.state.last_number
 
     def last_ordinal(self, workflow_id: str) -> int:
@@ -116,7 +116,7 @@ class Reader:
         return max(newest or 0, gone or 0)
 
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
-        """Return the newest run of an ID up to an ordinal that is not deleted, 0 if none."""
+        """Return the number of the ID's newest retained run up to `ordinal_max`, or 0."""
         return self._ask_twice(_KEPT, workflow_id, ordinal_max) or 0
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
@@ -124,17 +124,18 @@ class Reader:
         if ordinal is not None:
             run = self._one(_ONE, (workflow_id, ordinal))
             if run is None:
-                self._ask_twice(_HAS, workflow_id, ordinal)  # One of them may have lost it.
+                self._ask_twice(_HAS, workflow_id, ordinal)  # One of the indexes may have lost it.
             return run
         run = self._one(_NEWEST, (workflow_id,))
         if run is not None and run.closed_status and run.ordinal < self.last_ordinal(workflow_id):
-            return None  # The newest is gone: it was kept for a shorter time than those before it.
+            # The newest run was deleted, because its retention was shorter than this one's.
+            return None
         return run
 
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
-        """Return which run of an ID a request began, None if none that is kept."""
+        """Return the number of the ID's retained run that `request_id` started, or None."""
         for ordinal in _decode_ordinals(
             self._ask_twice(_OF_REQUEST, workflow_id, request_tag(request_id))
         ):
@@ -144,38 +145,39 @@ class Reader:
         return None
 
     def due(self, after: Due | None, until_us: int, runs_max: int) -> list[Due]:
-        """Return parked runs that are due up to an instant, behind `after`, earliest first."""
+        """Return the parked runs after `after` that are due by `until_us`, earliest first."""
         behind = after or (0, 0, "", 0)
         return self._read(decoded, _decode_due, self._ask(_DUE, (until_us, *behind, runs_max)))
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
-        """Return open runs that are not parked, behind a number."""
+        """Return the open runs that are not parked and whose numbers are above `after`."""
         return self._read(decoded, _decode_awake, self._ask(_AWAKE, (after, runs_max)))
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
-        """Return runs in the order in which they began, behind a number; fewer if large."""
+        """Return the runs numbered above `after`, in start order. Large journals shorten a page."""
         found = self._journals(PAGE, (after, runs_max))
         return [(row.number, _stored(row, turns)) for row, turns in found]
 
     def first_expiry_us(self) -> int | None:
-        """Return when the time of the first closed run is over; see `engine.retention`."""
+        """Return when the first closed run's retention expires, or None."""
         return self._read(first_expiry_us, self._connection)
 
     def check_believed(self) -> None:
-        """Raise `RunStoreDamaged` where a sound row may be an older one (RS-30)."""
+        """Raise `RunStoreDamaged` if a failed flush may have left valid but stale rows (RS-30)."""
         if self.has_flush_failed:
             raise RunStoreDamaged(
-                "a flush of the run store has failed, so this process reads it no more. Check the"
-                " disk, and open the engine anew; a replica takes the store of another one"
+                "a flush of the run store has failed, so this process no longer reads it. Check"
+                " the disk, and restart the engine; a replica fetches the store from another"
+                " replica"
             )
 
     def note(self, error: BaseException) -> None:
-        """Take note of why the database could not be read, or written."""
+        """Report a read or write error to `on_damage` if it indicates corruption."""
         if is_damage(error):
             self._on_damage()
 
     def close(self) -> None:
-        """Look up nothing any more."""
+        """Close the connection."""
         self._connection.close()
 
     def _one(self, selection: str, values: Sequence[object]) -> StoredRun | None:
@@ -186,7 +188,7 @@ class Reader:
         return self._read(read_journals, self._connection, selection, values)
 
     def _ask_twice(self, query: str, workflow_id: str, value: int) -> Any:
-        """Return what both indexes say."""
+        """Query both indexes, and raise `RunStoreDamaged` if they disagree."""
         one, twin = self._ask(query, {"id": workflow_id, "value": value})
         if one != twin:
             raise self._damaged_index(workflow_id)
@@ -197,7 +199,7 @@ class Reader:
         return RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
 
     def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call what may meet damage, and take note of that."""
+        """Call `read`, and record any corruption that it finds."""
         self.check_believed()
         try:
             return read(*args, **kwargs)
@@ -208,7 +210,7 @@ class Reader:
             raise self._unreadable(error) from error
 
     def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
-        """Return the only row of an answer."""
+        """Run a query and return its only row."""
         self.check_believed()
         try:
             return self._connection.execute(query, values).fetchone()

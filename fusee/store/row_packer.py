@@ -1,10 +1,10 @@
-"""Many rows in two parameters of one statement.
+"""Pass many rows to one SQL statement in two parameters.
 
-Each call of SQLite gives the GIL away and waits to have it back, beside a busy loop up to 5 ms. So
-rows never go one by one (20,000 of them: 3.1 s instead of 88 ms): a statement makes them itself out
-of one blob of numbers, 20 digits each, and one of everything else.
+Every call into SQLite releases the GIL, and next to a busy event loop it can take 5 ms to get it
+back. Writing 20,000 rows one by one took 3.1 s, against 88 ms when packed. The statement unpacks
+the rows from one blob of 20-digit numbers and one blob with all other values.
 
-JSON would do as well, at four times the price: each column of each row is looked up in its text.
+JSON would work too, at four times the cost, because SQLite would look up each column in the text.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _DIGITS = 20
 
 
 class RowPacker:
-    """The layout of rows: so many integers, then so many texts, then so many blobs.
+    """A row layout: `integers` integer columns, then `texts` text and `blobs` blob columns.
 
     `sql` is a SELECT of these columns in this order, with the parameters that `execute` binds.
     """
@@ -56,7 +56,7 @@ class RowPacker:
         rows: Sequence[Row],
         pause: Callable[[], None] = no_pause,
     ) -> None:
-        """Carry out a statement made with `sql` for some rows, if there are any."""
+        """Execute a statement that embeds `self.sql`, unless `rows` is empty."""
         if not rows:
             return
         digits: list[bytes] = []
@@ -69,6 +69,6 @@ class RowPacker:
                 start += size
             others += values
             digits.append(self._format % tuple(numbers))
-        # Of an empty blob every part is NULL.
+        # `substr` of an empty blob would be NULL.
         joined = b"".join(others) or b"\0"
         connection.execute(sql, {"digits": b"".join(digits), "others": joined, "count": len(rows)})

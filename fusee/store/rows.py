@@ -1,7 +1,7 @@
-"""Reading and writing many rows at a time: each function is one statement, or two.
+"""Read and write many rows at a time, with a few statements per call.
 
-What is written goes by `packing`. What is read comes as one JSON text, since each row that SQLite
-hands over costs what a statement does.
+Writes go through `RowPacker`. Reads return one JSON text, because each row that SQLite returns
+costs as much as a statement.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _INSERT = (
 _UPDATE = (
     f"WITH new (number, checksum, {', '.join(_GROWS)}, head) AS ({_GROWN.sql}) "
     f"UPDATE runs SET {', '.join(f'{name} = new.{name}' for name in (*_GROWS, 'checksum'))}, "
-    # Joined as text, which SQLite does byte by byte, and taken for the blob that it is.
+    # SQLite concatenates as text, byte by byte, so cast the result back to a blob.
     "head = CAST(runs.head || new.head AS BLOB) FROM new WHERE runs.number = new.number"
 )
 _ADD_CHUNKS = f"INSERT INTO chunks (number, start, data) {_CHUNKS.sql}"
@@ -64,8 +64,8 @@ _READ_CHUNKS = "SELECT data FROM chunks WHERE number = ? ORDER BY start"
 _EXPIRY = "closed_us + retention_s * 1000000"
 _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
-    # What the next run has not taken over is nowhere else (RS-11). The plus keeps SQLite from
-    # going through all open runs instead of those of the ID.
+    # Keep a continued run until its successor has inherited its data (RS-11). The unary plus makes
+    # SQLite use the index by ID instead of scanning all open runs.
     f"AND NOT (status = {Status.CONTINUED:d} AND EXISTS (SELECT 1 FROM runs AS next "
     "WHERE next.id = runs.id AND next.ordinal = runs.ordinal + 1 AND +next.status = 0 "
     f"AND next.inherits = 1)) ORDER BY {_EXPIRY}, number LIMIT ?"
@@ -82,9 +82,9 @@ _READ_ALL_GONE = (
 )
 
 PAGE = "SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?"
-"""Whole rows in the order in which their runs began."""
+"""Selects whole rows in the order in which their runs were started."""
 ENOUGH_BYTES = 8 * MIB
-"""A journal may have 256 MiB, and who goes through all runs asks for hundreds at a time."""
+"""A page ends after this many journal bytes, since each of its runs may have 256 MiB."""
 _LATEST_US = (1 << 63) - 1
 
 _grown_of = attrgetter(*_GROWS)
@@ -101,7 +101,7 @@ def read_runs(
     keys: Sequence[RunKey],
     pause: Callable[[], None] = no_pause,
 ) -> dict[RunKey, tuple[RunRow, int]]:
-    """Return the rows of runs and their digests, as far as they are there."""
+    """Return the row and digest of each of these runs that exists."""
     rows: dict[RunKey, tuple[RunRow, int]] = {}
     for first in range(0, len(keys), ROWS_AT_ONCE_MAX):
         asked = _encode_json(keys[first : first + ROWS_AT_ONCE_MAX]).decode()
@@ -114,14 +114,14 @@ def read_runs(
 def read_journals(
     connection: sqlite3.Connection, selection: str, values: Sequence[object]
 ) -> list[tuple[RunRow, bytes]]:
-    """Return the runs that a SELECT of whole rows finds, each with all turns of its journal.
+    """Return the rows that `selection` finds, each with its whole journal.
 
-    Those behind `ENOUGH_BYTES` of journals are left out.
+    The result ends early once its journals add up to `ENOUGH_BYTES`.
     """
     found = _read_heads(connection, selection, values)
     if all(row.journal_bytes <= HEAD_BYTES_MAX for row, _, _ in found):
         return [_whole(row, checksum, bytes.fromhex(head)) for row, checksum, head in found]
-    # Rows and chunks of one moment: a transaction may end between two statements.
+    # Read rows and chunks from one snapshot, or a commit could fall between the statements.
     runs: list[tuple[RunRow, bytes]] = []
     size_bytes = 0
     with one_moment(connection):
@@ -135,7 +135,7 @@ def read_journals(
 
 @contextmanager
 def one_moment(connection: sqlite3.Connection) -> Generator[None]:
-    """Let statements see one moment of the store."""
+    """Run the enclosed statements in one read transaction."""
     connection.execute("BEGIN")
     try:
         yield
@@ -144,12 +144,13 @@ def one_moment(connection: sqlite3.Connection) -> Generator[None]:
 
 
 def _end_moment(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -> None:
-    if not connection.in_transaction:  # An error of the disk has ended it.
+    if not connection.in_transaction:  # A disk error has already ended it.
         return
     try:
         connection.execute("COMMIT")
     except sqlite3.OperationalError as error:
-        # An interrupted COMMIT ends nothing: no other moment could begin, and the WAL would grow.
+        # An interrupted COMMIT leaves the transaction open, which would block the next one and make
+        # the WAL grow.
         if error.sqlite_errorcode != sqlite3.SQLITE_INTERRUPT or tries == 1:
             raise
         _end_moment(connection, tries - 1)
@@ -158,7 +159,7 @@ def _end_moment(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -
 def journals_of(
     connection: sqlite3.Connection, selection: str, values: Sequence[object]
 ) -> Iterator[tuple[RunRow, bytes]]:
-    """Yield what `read_journals` returns, one journal at a time, within a transaction."""
+    """Like `read_journals`, but yield one run at a time. Call it within a transaction."""
     for row, checksum, head in _read_heads(connection, selection, values):
         turns = bytes.fromhex(head)
         if row.journal_bytes > HEAD_BYTES_MAX:
@@ -214,19 +215,19 @@ def write_runs(
 def read_expired(
     connection: sqlite3.Connection, now_us: int, runs_max: int
 ) -> list[tuple[RunRow, int]]:
-    """Return closed runs whose time is over, with their digests: first those who were first."""
+    """Return the closed runs whose retention has expired, with their digests, earliest first."""
     found = connection.execute(_READ_EXPIRED, (now_us, runs_max)).fetchone()
     return _checked(decoded(_decode_runs, found))
 
 
 def first_expiry_us(connection: sqlite3.Connection) -> int | None:
-    """Return when the time of the first closed run is over, None if there is none to delete."""
+    """Return when the first closed run's retention expires, or None if no run will expire."""
     found: tuple[int] | None = connection.execute(_FIRST_EXPIRY, (_LATEST_US, 1)).fetchone()
     return None if found is None else found[0]
 
 
 def delete_runs(connection: sqlite3.Connection, rows: Iterable[RunRow]) -> None:
-    """Delete runs with everything that is theirs."""
+    """Delete runs and all their data."""
     numbers = _encode_json([row.number for row in rows]).decode()
     for table in ("runs", "chunks"):
         connection.execute(
@@ -237,7 +238,7 @@ def delete_runs(connection: sqlite3.Connection, rows: Iterable[RunRow]) -> None:
 def read_gone(
     connection: sqlite3.Connection, id_hashes: Iterable[int]
 ) -> dict[int, tuple[GoneRow, int]]:
-    """Return what earlier marks left of IDs, with its digest."""
+    """Return the `gone` rows of these ID hashes, with their digests."""
     asked = _encode_json(list(id_hashes)).decode()
     found = connection.execute(_READ_GONE, (asked,)).fetchone()
     return {row.id_hash: (row, digest) for row, digest in _checked(decoded(_decode_gone, found))}
@@ -246,13 +247,13 @@ def read_gone(
 def read_all_gone(
     connection: sqlite3.Connection, after: int, rows_max: int
 ) -> list[tuple[GoneRow, int]]:
-    """Return what is left of IDs in order of their hashes, behind one; -1 is before the first."""
+    """Return the `gone` rows with hashes above `after`, in order. Pass -1 to start."""
     found = connection.execute(_READ_ALL_GONE, (after, rows_max)).fetchone()
     return _checked(decoded(_decode_gone, found))
 
 
 def write_gone(connection: sqlite3.Connection, rows: Iterable[tuple[GoneRow, int]]) -> None:
-    """Write the last ordinals of IDs."""
+    """Write the last run numbers of IDs whose runs were deleted."""
     gone: list[Row] = [
         ((row.id_hash, row.ordinal, checksum_of(digest)), ()) for row, digest in rows
     ]
@@ -264,7 +265,7 @@ _Row = TypeVar("_Row", RunRow, GoneRow)
 
 
 def decoded(decode: Callable[[str], list[_Item]], found: tuple[str]) -> list[_Item]:
-    """Return the rows in an answer of JSON. Raises `RunStoreDamaged`."""
+    """Decode the JSON result of a query into rows. Raises `RunStoreDamaged`."""
     try:
         return decode(*found)
     except msgspec.MsgspecError as error:
@@ -277,7 +278,7 @@ def _checked(rows: Iterable[tuple[_Row, int]]) -> list[tuple[_Row, int]]:
 
 
 def check_row(row: RunRow | GoneRow, checksum: int) -> int:
-    """Return the digest of a row. Raises `RunStoreDamaged` if it is not what was written (RS-7)."""
+    """Return the digest of a row. Raises `RunStoreDamaged` if its checksum is wrong (RS-7)."""
     digest = digest_of(row)
     if checksum_of(digest) != checksum:
         raise RunStoreDamaged(f"a row of the run store is damaged: {row}")

@@ -1,13 +1,14 @@
-"""The tables of the run store, and how its connections are set up.
+"""The tables and indexes of the run store.
 
-Columns of `runs` are the fields of `engine.fold.RunRow`, then the row's checksum and the journal's
-first bytes. A field without a value is 0, which takes no space, and the indexes that only some runs
-need are partial: a run that waits costs some 300 bytes.
+The columns of `runs` are the fields of the fold's `RunRow`, then the row's checksum and the first
+bytes of the journal. A missing value is 0, which takes no space, and indexes that only some runs
+need are partial. A waiting run takes about 300 bytes.
 
-`chunks` has row IDs, though nobody asks for them. Without, SQLite reads a row whole to compare its
-key: where 3 in 100 chunks had a megabyte, adding small ones took 37 times as long.
+`chunks` has row IDs although no query uses them. Without them, SQLite reads a whole row to compare
+its key: when 3 % of the chunks had a megabyte, adding small ones took 37 times as long.
 
-The twins are there for damage: that a row is missing has no checksum, so two must say it (RS-23).
+The twin indexes detect corruption. A missing row has no checksum, so two indexes must agree that it
+is missing (RS-23).
 """
 
 from __future__ import annotations
@@ -16,13 +17,15 @@ from fusee.store.search.attribute_index import ATTRIBUTES
 from fusee.store.sqlite_version import STRICT
 
 SCHEMA_VERSION = 1
-"""Kept as `user_version`. A build reads this one only; others are built anew from the log."""
+"""Stored as `user_version`. A store with another version is rebuilt from the log."""
 APPLICATION_ID = 0x46755365
-"""What `file` and SQLite's tools know the database by: "FuSe"."""
+"""Identifies the database to `file` and to SQLite's tools: "FuSe"."""
 
 HEAD_BYTES_MAX = 1024
-"""A journal up to this size lies in the row of its run, which is then read in one go. Larger ones
-go on in `chunks`, so that a row that is written with each transaction stays small."""
+"""The most journal bytes that are kept in a run's own row, where one read gets them.
+
+A longer journal continues in `chunks`, so that a frequently rewritten row stays small.
+"""
 
 TABLES = (
     f"""

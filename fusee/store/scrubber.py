@@ -1,9 +1,8 @@
-"""Reading a run store again and again, for damage that nobody would meet in time (RS-22).
+"""Reread the run store continuously, to find corruption while it can still be repaired (RS-22).
 
-    transaction ──> some rows ──> ... ──> the last run ──> deleted IDs ──> an hour later
-
-It goes by the work that there is. While nothing is recorded the log lets go of nothing, so what
-could make up for the damage stays.
+After a transaction, the scrubber checks a few rows: first the runs, then the deleted IDs. An hour
+after a pass ends, it starts the next. An idle engine does not scrub, but its log discards nothing
+either, so the data for a repair stays available.
 """
 
 from __future__ import annotations
@@ -28,15 +27,15 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 LOOK_S: Final = 1.0
 PASS_S: Final = 3600.0
-"""A small store is read in one look, and then not for a while."""
+"""The pause between two passes over the store."""
 ROWS: Final = 250
-"""So many a look: a million runs in a little over an hour."""
+"""The rows per step. A million runs take a little over an hour."""
 BYTES_MAX: Final = 1 * MIB
-"""Behind so much of journals and attributes a look ends."""
+"""A step ends early after this many bytes of journals and attributes."""
 
 
 class StoreScrubber:
-    """Looks at one store, on the thread of its transactions."""
+    """Scrubs one store, on the thread that runs its transactions."""
 
     def __init__(
         self,
@@ -45,39 +44,40 @@ class StoreScrubber:
         pause: Callable[[], None],
         on_damage: Callable[[Exception], object],
     ) -> None:
-        """`on_damage` is told once, on the same thread."""
+        """`on_damage` is called at most once, on the same thread."""
         self._connection = connection
         self._monotonic_ns = clock.monotonic_ns
         self._pause = pause
         self._on_damage = on_damage
         self._due_ns = 0
         self._number = 0
-        """Of the last run that was read."""
+        """The number of the last run that was checked."""
         self._id_hash: int | None = None
-        """Of the last deleted ID; None before all runs are read."""
+        """The hash of the last deleted ID that was checked; None until all runs are checked."""
         self._is_over = False
 
     def look(self) -> None:
-        """Read on if it is time. Raises nothing: the transaction before it has succeeded."""
+        """Check the next rows if a step is due. Never raises, since the transaction succeeded."""
         now_ns = self._monotonic_ns()
         if self._is_over or now_ns < self._due_ns:
             return
         try:
             is_last = self._read_on()
         except (sqlite3.Error, RunStoreDamaged, MemoryError) as error:
-            is_last = False  # What hides a good store for a moment is tried again.
+            is_last = False  # Retry after a transient error.
             if is_damage(error):
                 self._is_over = True
                 LOGGER.error(
-                    "the run store has damage: %s. In a group it is taken from another replica;"
-                    " else open the engine anew, which mends it if the log reaches back",
+                    "the run store is damaged: %s. A replica fetches the store from another"
+                    " replica. Restart a standalone engine: it rebuilds the store if the log"
+                    " reaches back to its first batch",
                     error,
                 )
                 self._on_damage(error)
         self._due_ns = now_ns + int((PASS_S if is_last else LOOK_S) * 1e9)
 
     def _read_on(self) -> bool:
-        """Read the next rows; return whether there are no more."""
+        """Check the next rows. Return whether the pass is complete."""
         if self._id_hash is None:
             before, size_bytes = self._number, 0
             runs: list[RunRow] = []

@@ -1,7 +1,7 @@
-"""The databases of one replica, and what travels between them and those of others.
+"""The database files of one replica, and the checkpoint chunks that it sends and receives.
 
-One is in force, by the superblock (`file_of`). Another may lie beside it: one that is being built
-of somebody else's checkpoint, or the one that it has replaced.
+The superblock names the active database (`file_of`). A second one may exist next to it: one that is
+being built from another replica's checkpoint, or the one that it has just replaced.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ _STORE = re.compile(r"runs(-\d+)?\.db")
 
 
 class Stores(Protocol):
-    """Where the databases of a replica lie."""
+    """The storage for a replica's databases and chunks."""
 
     given: Chunks
-    """Of the own store, for others."""
+    """The chunks of this replica's store, for other replicas."""
     taken: Chunks
-    """Of another replica's, on their way here."""
+    """The chunks received from another replica."""
 
     def place(self, store_op: int) -> DatabaseLocation:
-        """Return the place of one of them."""
+        """Return the location of the database with this `store_op`."""
         ...
 
     def free_bytes(self) -> int:
-        """Return how much room there is for them."""
+        """Return the free space that is available for databases."""
         ...
 
     def snapshot(self, store_op: int) -> sqlite3.Connection:
@@ -45,11 +45,11 @@ class Stores(Protocol):
         ...
 
     def remove(self, store_op: int) -> None:
-        """Remove one, if it is there. Nobody has it open."""
+        """Remove a database if it exists. It must not be open."""
         ...
 
     def keep(self, store_op: int) -> None:
-        """Remove all but one."""
+        """Remove all databases except this one."""
         ...
 
 
@@ -62,11 +62,11 @@ class StoreFiles:
         self.taken: Chunks = ChunkFiles(directory / "runs-taken")
 
     def place(self, store_op: int) -> DatabaseLocation:
-        """Return the place of one of them."""
+        """Return the location of the database with this `store_op`."""
         return FileLocation(self._directory, file_of(store_op))
 
     def free_bytes(self) -> int:
-        """Return how much room the file system has for an ordinary user."""
+        """Return the file system's free space for an unprivileged user."""
         return free_bytes(self._directory)
 
     def snapshot(self, store_op: int) -> sqlite3.Connection:
@@ -77,11 +77,11 @@ class StoreFiles:
         return connection
 
     def remove(self, store_op: int) -> None:
-        """Remove one with what SQLite keeps beside it."""
+        """Remove a database and its companion files."""
         self._remove(lambda file: file == file_of(store_op))
 
     def keep(self, store_op: int) -> None:
-        """Remove all but one."""
+        """Remove all databases except this one."""
         self._remove(lambda file: file != file_of(store_op))
 
     def _remove(self, is_old: Callable[[str], bool]) -> None:

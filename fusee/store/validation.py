@@ -1,11 +1,11 @@
-"""Which database is believed, and what happens instead (RS-6).
+"""Validate a database against the log when it is opened, and rebuild it if necessary (RS-6).
 
-A database is a copy of what the log said, so the log judges it. It must be of this group, of a
-schema that this build reads, and end with a batch of this log. Any other is set aside and built
-anew if the log still has its first batch. Else opening is refused: runs would be missing.
+A database is derived from the log. It must belong to the same group, have a schema that this build
+reads, and end with a batch of that log. Any other database is set aside and rebuilt, if the log
+still has its first batch. Otherwise opening is refused, because runs would be missing.
 
-Whether it ends with a batch of the log is known once the log has been read, and what is read goes
-to the store: so whoever opens both asks `doubt` then, and begins again with the answer.
+The last condition can be checked only after the log has been read. The caller then calls `doubt`,
+and if that returns a reason, opens the database again with it.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ _decode_state = msgspec.msgpack.Decoder(StoreState).decode
 
 
 class StoreRejected(DirectoryRefused):
-    """A database is missing or not believed, and is not built anew here.
+    """A database is missing or invalid, and cannot be rebuilt here.
 
-    `reason` says why, without what follows from it. One that `is_unwritten` has no other fault than
+    `reason` is the cause without the advice. `is_unwritten` is true if the database's only fault is
     that it has no batch yet.
     """
 
@@ -44,7 +44,7 @@ class StoreRejected(DirectoryRefused):
 
 
 class _Refused(Exception):
-    """The database is not believed, for the reason in its text."""
+    """The database is invalid. The message is the reason."""
 
     def __init__(self, reason: str, *, is_unwritten: bool = False) -> None:
         super().__init__(reason)
@@ -54,11 +54,11 @@ class _Refused(Exception):
 def open_database(
     place: DatabaseLocation, group_id: bytes, *, base_op: int, doubt: str = ""
 ) -> Database:
-    """Open the store of a log that begins behind `base_op`; make it where there is none.
+    """Open or create the store of a log that starts after batch `base_op`.
 
-    The log goes on from `state.applied_op`. `doubt` says why the database that is there is not to
-    be believed, "" to find out. Raises `StoreRejected` where the log cannot make up for one that
-    is missing or not believed, and `DirectoryRefused` where the file cannot be opened now.
+    The caller applies the log after `state.applied_op`. A non-empty `doubt` is a known reason to
+    reject the existing database. Raises `StoreRejected` if the store is missing or invalid and the
+    log cannot rebuild it, and `DirectoryRefused` if the file cannot be opened now.
     """
     try:
         return _open(place, group_id, base_op, doubt)
@@ -67,15 +67,15 @@ def open_database(
 
 
 def not_now(place: DatabaseLocation, error: BaseException) -> DirectoryRefused:
-    """Return what to say of a database that may be a good one: its disk is full, or has failed."""
+    """Return the error for a database that may be intact, but whose disk is full or failing."""
     return DirectoryRefused(
-        f"{place.name} cannot be opened: {error}. See to the disk, its free space and what"
-        " this process may open, then open it again"
+        f"{place.name} cannot be opened: {error}. Check the disk, its free space, and this"
+        " process's permissions and open-file limit, then try again"
     )
 
 
 def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) -> Database:
-    if place.is_condemned and base_op == 0:  # Else what is left of it is better than nothing.
+    if place.is_condemned and base_op == 0:  # Otherwise a damaged store is better than none.
         doubt = doubt or CONDEMNED
     is_unwritten = False
     if not place.is_empty and not doubt:
@@ -91,20 +91,23 @@ def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) ->
     if base_op > 0:
         reason = doubt or "it is missing"
         raise StoreRejected(
-            f"{place.name} cannot be used: {reason}. The log beside it begins"
-            f" behind batch {base_op}, so the file cannot be built anew. Bring it back from a"
-            " backup made together with the log; in a group, replace this member instead",
+            f"{place.name} cannot be used: {reason}. The log starts after batch {base_op}, so the"
+            " file cannot be rebuilt. Restore it from a backup made together with the log; in a"
+            " group, replace this member instead",
             reason,
             is_unwritten=is_unwritten,
         )
     if not place.is_empty:
-        LOGGER.warning("%s is set aside, and built anew from the log: %s", place.name, doubt)
+        LOGGER.warning("%s is set aside and rebuilt from the log: %s", place.name, doubt)
         place.set_aside()
     return create_database(place.connect(), StoreState(group_id))
 
 
 def doubt(state: StoreState, hash_found: bytes | None) -> str:
-    """Say why a store is not of a log that has this hash, or none, for the store's last batch."""
+    """Return why a store does not match the log, or an empty string if it does.
+
+    `hash_found` is the log's hash of the store's last batch, or None if the log lacks that batch.
+    """
     if state.applied_op == 0 or state.applied_hash == hash_found:
         return ""
     return f"it ends with a batch {state.applied_op} that the log does not have"
@@ -116,11 +119,12 @@ def _lacks_tables(error: sqlite3.Error) -> bool:
 
 def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Database:
     try:
-        # Not only behind a mark: a close tells of no failure, and a kill may come before one.
+        # Do this even without a damage marker: a close reports no failure, and a kill may come
+        # before the marker is written.
         place.renew_wal()
     except OSError:
         if place.is_condemned:
-            raise  # Else a full disk would keep an engine from opening.
+            raise  # An unmarked store must still open on a full disk.
     _check_file(place)
     connection = place.connect()
     try:
@@ -143,11 +147,11 @@ def _check_file(place: DatabaseLocation) -> None:
     except (_Refused, sqlite3.Error) as error:
         # Refuse now, because the close of a writing connection would copy the WAL unchecked.
         check_schema_error(place.name, error)
-        return  # Power was lost while the WAL was copied into the file: the WAL has it all.
+        return  # Power was lost while the WAL was copied into the file; the WAL has everything.
     if alone_op < file_op:
         raise _Refused(
-            f"it is older than the -wal beside it: it ends with batch {alone_op}, and what batches"
-            f" up to {file_op} said had been written to it"
+            f"it is older than its -wal file: it ends with batch {alone_op}, but batches up to"
+            f" {file_op} had been written to it"
         )
 
 
@@ -159,10 +163,10 @@ def _file_op(connection: sqlite3.Connection) -> int:
 def create_database(
     connection: sqlite3.Connection, state: StoreState, *, has_wal: bool = True
 ) -> Database:
-    """Make the tables of a new database. Without a WAL a crash leaves one that is of no use."""
+    """Create the tables of a new database. Without a WAL, a crash leaves it unusable."""
     set_journal(connection, "WAL" if has_wal else "OFF")
     connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
-    # In one transaction: a database without its version is one that a crash left half made.
+    # Use one transaction, so that a crash cannot leave tables without the version.
     connection.executescript(f"BEGIN; {TABLES} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT")
     database = Database(connection, state)
     database.apply((), is_savepoint=True)
@@ -170,8 +174,8 @@ def create_database(
 
 
 def set_journal(connection: sqlite3.Connection, mode: str) -> None:
-    """Let a database have another kind of journal. Raises `sqlite3.Error`."""
-    # SQLite answers first and writes then: who does not read to the end hears of no failure.
+    """Set the database's journal mode. Raises `sqlite3.Error`."""
+    # SQLite returns the row before it writes, so only fetching to the end reveals a failure.
     connection.execute(f"PRAGMA journal_mode = {mode}").fetchall()
 
 
@@ -179,27 +183,30 @@ def _check(connection: sqlite3.Connection, group_id: bytes, base_op: int) -> Sto
     (application,) = connection.execute("PRAGMA application_id").fetchone()
     (version,) = connection.execute("PRAGMA user_version").fetchone()
     if application != APPLICATION_ID:
-        raise _Refused("it is no run store of Fusee")
+        raise _Refused("it is not a Fusee run store")
     if version != SCHEMA_VERSION:
         raise _Refused(f"its schema has version {version}, this build reads {SCHEMA_VERSION}")
     state = read_state(connection)
     if state.group_id != group_id:
-        raise _Refused(f"it is of group {state.group_id.hex()}, the log of {group_id.hex()}")
+        raise _Refused(
+            f"it belongs to group {state.group_id.hex()}, but the log belongs to group"
+            f" {group_id.hex()}"
+        )
     if state.applied_op < base_op:
-        reason = f"it is an older one, which ends with batch {state.applied_op}"
+        reason = f"it is older than the log, and ends with batch {state.applied_op}"
         raise _Refused(reason, is_unwritten=state.applied_op == 0)
     return state
 
 
 def read_state(connection: sqlite3.Connection) -> StoreState:
-    """Return where a database of this schema is. Raises if that is damaged."""
+    """Read a database's state row. Raises if it is missing or damaged."""
     found = connection.execute("SELECT value, checksum FROM state").fetchone()
     if found is None:
-        raise _Refused("it does not say where it is")
+        raise _Refused("its state row is missing")
     try:
         state = _decode_state(found[0])
     except (msgspec.MsgspecError, TypeError) as error:
-        raise _Refused(f"what it says of itself is damaged ({error})") from None
+        raise _Refused(f"its state row is damaged ({error})") from None
     if checksum_of(digest_of(state)) != found[1]:
-        raise _Refused("what it says of itself is damaged")
+        raise _Refused("its state row is damaged")
     return state

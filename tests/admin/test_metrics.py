@@ -162,7 +162,7 @@ def test_a_backup_has_no_sample_of_what_only_the_primary_knows():
 
     found = scrape(vitals(group, backup))
 
-    only = {metric.name for metric in CATALOGUE if metric.help.endswith(". Of the primary only.")}
+    only = {metric.name for metric in CATALOGUE if metric.help.endswith(". Primary only.")}
     assert len(only) > 3
     assert not found.names & only
     assert found.get("fusee_replica_has_primary") == 1

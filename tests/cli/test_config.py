@@ -83,7 +83,7 @@ def test_only_a_replica_needs_its_name_in_a_shared_file(fusee, file, shop_dir):
     checked = fusee("--config", file, "config", "check")
 
     assert (local.stdout, remote.exit_code, checked.exit_code) == ("3\n", 8, 2)
-    assert f"{file.parent / 'tls'} has no certificate" in remote.stderr
+    assert f"{file.parent / 'tls'} has no replica certificate" in remote.stderr
     assert "FUSEE_CLUSTER_ME" in checked.stderr
 
 

@@ -86,7 +86,7 @@ def test_1_is_a_query_whose_handler_raised(fusee, shop_dir):
         (["runs", "show", "a", "--run", "0"], "0 is not in the range"),
         (["runs", "signal", "a", ""], "the name is empty"),
         (["runs", "signal", "a", "go", "{true"], "is not JSON"),
-        (["runs", "signal", "a", "go", "hello"], "a text is written '\"like this\"'"),
+        (["runs", "signal", "a", "go", "hello"], "a string is written '\"like this\"'"),
         (["runs", "signal", "a", "go", "1", "--id", "\0"], "holds a NUL"),
         (["runs", "query", "a"], "Missing argument 'NAME'"),
         (["runs", "list", "-o", "xml"], "'xml' is not one of"),

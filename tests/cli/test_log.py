@@ -69,7 +69,7 @@ def test_a_log_that_begins_later_is_whole_with_its_run_store_only(fusee, tmp_pat
 
     assert fusee("cluster", "new-id", tmp_path, "--to", tmp_path / "copy").exit_code == 0
     shown = fusee("log", "inspect", tmp_path / "copy").stdout
-    assert f"no batches behind {facts['head_op']}; chain" in shown
+    assert f"no batches after {facts['head_op']}; chain" in shown
 
     (tmp_path / "runs.db").unlink()
     facts, done = facts_of(fusee, tmp_path)

@@ -193,7 +193,11 @@ def test_code_that_never_stops_is_killed_by_the_third_request(session):
     it = session(app="import time\nprint('blocks', flush=True)\ntime.sleep(600)\n")
     assert it.process.stdout.readline() == "blocks\n"
 
-    for heard in ("reload: stopping", "once more kills it", "did not stop and is killed"):
+    for heard in (
+        "reload: stopping",
+        "one more Ctrl-C kills the process",
+        "did not stop and is killed",
+    ):
         it.process.terminate()
         it.told(heard)
 

@@ -98,7 +98,7 @@ def test_a_missing_chunk_is_noticed(large: RunLog, lost: int) -> None:
 
 
 def test_another_programs_bytes_are_refused() -> None:
-    with pytest.raises(RunStoreDamaged, match="no chunk of a run store"):
+    with pytest.raises(RunStoreDamaged, match="not a chunk of a run store"):
         Builder(StoreDisk()).add(b"order,amount")
 
 

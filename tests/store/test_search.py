@@ -312,7 +312,7 @@ def test_a_cursor_goes_on_with_its_own_query_only() -> None:
     assert same.cursor is None
     with pytest.raises(BadQuery, match="belongs to another query"):
         story.finder.find(ListRequest("status = 'failed'", 2, page.cursor), {}, 0)
-    with pytest.raises(BadQuery, match="no cursor"):
+    with pytest.raises(BadQuery, match="not a cursor"):
         story.finder.find(ListRequest("status = 'running'", 2, "what"), {}, 0)
 
 

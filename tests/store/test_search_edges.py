@@ -25,7 +25,7 @@ def test_a_cursor_with_values_that_no_list_returns_is_none(forged: dict[str, Any
     query = "started < now + 100000d ORDER BY Total"
     cursor = read_cursor(str(story.finder.find(ListRequest(query, 1), {}, 0).cursor), parse(query))
 
-    with pytest.raises(BadQuery, match="is no cursor"):
+    with pytest.raises(BadQuery, match="is not a cursor"):
         story.finder.find(ListRequest(query, 1, cursor_text(replace(cursor, **forged))), {}, 0)
 
 

@@ -102,10 +102,10 @@ def spoil(directory: Path, how: str) -> None:
 SPOILT = {
     "missing": "is missing",
     "no database": "not a database",
-    "empty": "is no run store",
+    "empty": "is not a Fusee run store",
     "cut": "malformed",
     "newer": f"version {SCHEMA_VERSION + 1}, this build reads {SCHEMA_VERSION}",
-    "another program's": "is no run store",
+    "another program's": "is not a Fusee run store",
     "without a table": "no such table",
     "state": "damaged",
     "another group's": OTHER_GROUP.hex(),
@@ -134,7 +134,7 @@ def test_without_the_beginning_of_the_log_opening_is_refused_and_changes_nothing
     with pytest.raises(DirectoryRefused, match=SPOILT[how]) as refused:
         applied_op(directory, base_op=1)
 
-    assert "Bring it back from a backup" in str(refused.value)
+    assert "Restore it from a backup" in str(refused.value)
     assert {path.name: path.read_bytes() for path in directory.iterdir()} == before
 
 
@@ -243,7 +243,7 @@ def test_an_older_file_under_a_newer_wal_is_noticed(
 
     assert applied_op(sound) == 3
     for _ in range(2):
-        with pytest.raises(DirectoryRefused, match="older than the -wal"):
+        with pytest.raises(DirectoryRefused, match="older than its -wal"):
             applied_op(killed, base_op=1)
     assert applied_op(killed) == 0, "it is built anew from a log that reaches back"
 

@@ -1,10 +1,11 @@
-"""How long an engine is behind its group, by one clock: the asker's own. Pure.
+"""Measure how long an engine trails its group's commits, using only the local clock.
 
-    committed 90 at 0 s ── 95 at 1 s ── 99 at 2 s        marks, one a look at most
-    taken in  90 ............................ at 4 s:    the mark of 1 s is not reached: 3 s
+Each sample records the commit position and the time. The lag is the age of the oldest sample that
+the engine has not applied. For example, with op 90 committed at 0 s and op 95 at 1 s, an engine
+that is still at op 90 at 4 s has a lag of 3 s.
 
-Times in the log will not do: they are another machine's, and an hour without work would look like
-an hour's lag to who sees the first batch after it a moment early.
+The timestamps in the log would not work. They come from another machine, and after an idle hour a
+replica that is one batch behind would seem to lag by an hour.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ MS = 1_000_000
 
 
 class ApplyLagTracker:
-    """Marks of what was committed when, for as long as it is not taken in."""
+    """Remembers when each commit position was first seen, until the engine has applied it."""
 
     def __init__(self) -> None:
         self._marks: deque[tuple[int, int]] = deque()
         self._has_caught_up = False
 
     def look(self, taken_op: int, committed_op: int | None, now_ns: int) -> float | None:
-        """Return the lag in ms; None until everything was taken in that was committed at a look.
+        """Take a sample and return the lag in ms, or None until the engine has caught up once.
 
-        `committed_op` is None while nobody has said it. The lag is never too long, and too short
-        by at most the time between two looks.
+        `committed_op` is None while the commit position is unknown. The lag is never overestimated,
+        and is underestimated by at most the time between two samples.
         """
         marks = self._marks
         while marks and marks[0][0] <= taken_op:

@@ -1,9 +1,9 @@
-"""A replica's health as an ASGI application, to be mounted in that of its process.
+"""The health pages as an ASGI application, for mounting in the host application.
 
-    app.mount("/health", engine.health)        then  /health/readyz  and the others answer
+After `app.mount("/health", engine.health)`, `/health/readyz` and the other pages answer.
 
-It answers on the application's own loop. That is why a blocked loop is seen only from outside, as
-silence; the port of `fusee.admin.health.server` tells it in words.
+It runs on the application's event loop, so a blocked loop shows only as a timeout at the client.
+The port of `fusee.admin.health.server` has its own thread and can report a blocked loop.
 """
 
 from __future__ import annotations

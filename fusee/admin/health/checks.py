@@ -1,9 +1,8 @@
-"""Is this replica well? One judgement for balancers, orchestrators and people. Pure.
+"""The health checks of a replica, for load balancers, orchestrators and operators. Does no I/O.
 
-    Vitals ──> each check: "" or what is wrong ──> a probe is the checks that count for who asks
-
-A probe's answer has consequences: a process is killed, or gets no traffic. So each asks for what
-its consequence can mend, and nothing else (HC-1 to HC-5, docs/internals/operators.md).
+A check maps `Vitals` to an empty string or a description of the problem. A probe is a set of
+checks. A failed probe gets the process restarted or its traffic withdrawn, so each probe includes
+only the checks whose problems that action can fix (HC-1 to HC-5, docs/internals/operators.md).
 """
 
 from __future__ import annotations
@@ -20,64 +19,64 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 LOOP_SILENT_MS_MAX = 5_000.0
-"""An application whose event loop does not answer for so long does not live."""
+"""The liveness probe fails if the application's event loop is unresponsive for longer."""
 LAG_MS_MAX = 5_000.0
-"""A replica that is further behind is not ready, unless the question says otherwise."""
+"""The default for the greatest lag at which a replica is still ready."""
 
 
 class Stage(StrEnum):
-    """Where an engine is between its opening and its end. The values are in JSON."""
+    """The lifecycle stage of an engine. The values appear in JSON."""
 
     OPENING = "opening"
     BLANK = "blank"
-    """Its directory belongs to no group yet, and it waits for one."""
+    """The directory belongs to no group yet, and the replica waits to join one."""
     OPEN = "open"
     CLOSING = "closing"
-    """It takes no new work, or is closed already."""
+    """The engine accepts no new work, or is already closed."""
 
 
 class Certificate(msgspec.Struct, frozen=True):
-    """The one that a replica shows to the others now."""
+    """The certificate that a replica currently presents to its peers."""
 
     expires_at_s: float
     """Unix time."""
     reloads: dict[str, int]
-    """How often renewed files were "ok", and "rejected"."""
+    """The number of reloads, by result: "ok" or "rejected"."""
     is_rejected: bool = False
-    """The files that lie there now were."""
+    """The certificate files that are now on disk were rejected."""
 
 
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
-    """What is known of one engine and its replica at one moment."""
+    """A snapshot of the state of one engine and its replica."""
 
     stage: Stage
     replica: str | None = None
-    """What people call it; None where it is alone."""
+    """The replica's name; None for a standalone engine."""
     cluster: str | None = None
-    """What they call its group."""
+    """The cluster's name."""
     group_id: str = ""
     """In hexadecimal, once it belongs to a group."""
     certificate: Certificate | None = None
     stopped: str = ""
-    """Why nothing will ever commit here again."""
+    """Why the engine has stopped permanently; empty while it runs."""
     loop_silent_ms: float = 0.0
-    """For how long the application's event loop has owed an answer."""
+    """How long the application's event loop has been unresponsive."""
     status: NodeStatus | None = None
-    """None for an engine that is alone, or not open yet."""
+    """None for a standalone engine, and before the engine is open."""
     leads: bool = False
-    """The engine itself answers calls."""
+    """The engine executes calls itself instead of forwarding them."""
     has_quorum: bool = False
-    """As the primary, by proof that holds at this moment (GN-4)."""
+    """The replica is the primary and has current proof of a quorum (GN-4)."""
     lag_ms: float | None = None
-    """How old the oldest commit is that the engine has not taken in; None until it had all."""
+    """The age of the oldest commit that the engine has not applied; None until it catches up."""
     refused: dict[str, int] = {}
-    """Connections that the health port has refused, by reason; only the port itself knows."""
+    """The connections that the health port has refused, by reason. Only that port sets it."""
     measurements: Measurements | None = None
     """The live counters of an open engine. Only the metrics page shows them."""
 
 
 class Check(StrEnum):
-    """One thing that can be wrong. The names are in probes' URLs and JSON: never rename one."""
+    """The name of a health check. The names appear in URLs and JSON: never rename one."""
 
     LOOP = "loop"
     ENGINE = "engine"
@@ -92,26 +91,26 @@ class Check(StrEnum):
 
 
 class ProbeOptions(msgspec.Struct, frozen=True):
-    """What a question may say besides its probe."""
+    """The query parameters of a probe."""
 
     exclude: frozenset[str] = frozenset()
-    """Checks that do not count."""
+    """The checks to ignore."""
     lag_ms_max: float = LAG_MS_MAX
     view: int | None = None
-    """The view that the primary is to lead."""
+    """The view in which the replica is expected to be the primary."""
 
 
 class CheckResult(msgspec.Struct, frozen=True):
-    """What came of one check."""
+    """The result of one check."""
 
     check: Check
     trouble: str
-    """What is wrong; "" for nothing."""
+    """A description of the problem; empty if the check passed."""
     is_excluded: bool = False
 
     @property
     def is_ok(self) -> bool:
-        """Whether the probe may pass as far as this check goes."""
+        """Whether the check passed or is excluded."""
         return self.is_excluded or not self.trouble
 
 
@@ -132,13 +131,13 @@ PROBES: dict[str, tuple[Check, ...]] = {
     "primary": (*_ALIVE, Check.SERVING, Check.PRIMARY),
     "backup": (*_READY, Check.BACKUP),
 }
-"""Which checks count for whom."""
+"""The checks of each probe."""
 
 
 def examine(
     checks: tuple[Check, ...], vitals: Vitals, asked: ProbeOptions
 ) -> tuple[CheckResult, ...]:
-    """Return what came of some checks, in their order."""
+    """Run the checks, and return their results in order."""
     return tuple(
         CheckResult(check, _CHECKS[check](vitals, asked), check in asked.exclude)
         for check in checks
@@ -146,12 +145,12 @@ def examine(
 
 
 def passes(probe: str, vitals: Vitals, asked: ProbeOptions) -> bool:
-    """Whether nothing is wrong that counts for a probe."""
+    """Whether a probe passes."""
     return all(found.is_ok for found in examine(PROBES[probe], vitals, asked))
 
 
 def holds(check: Check, vitals: Vitals) -> bool:
-    """Whether one check finds nothing wrong."""
+    """Whether one check passes."""
     return not _CHECKS[check](vitals, ProbeOptions())
 
 
@@ -165,11 +164,11 @@ def _loop(vitals: Vitals, asked: ProbeOptions) -> str:
 
 
 def _engine(vitals: Vitals, asked: ProbeOptions) -> str:
-    return vitals.stopped and f"stopped, and only a new process may go on: {vitals.stopped}"
+    return vitals.stopped and f"stopped, and the process must be restarted: {vitals.stopped}"
 
 
 def _startup(vitals: Vitals, asked: ProbeOptions) -> str:
-    # A blank replica has nothing to read, and killing it would not found its group (HC-2).
+    # A blank replica has no log to read, and restarting it would not create its group (HC-2).
     return "the log is being read" if vitals.stage is Stage.OPENING else ""
 
 
@@ -177,16 +176,17 @@ def _founded(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.stage is not Stage.BLANK:
         return ""
     return (
-        "belongs to no group yet: run fusee cluster init once all replicas of a new group wait, or"
-        " fusee cluster replace if this member has lost its disk"
+        "belongs to no group yet: run fusee cluster init once all replicas of a new group are"
+        " running, or fusee cluster replace if this member has lost its disk"
     )
 
 
 def _serving(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.stage is Stage.CLOSING:
-        return "takes no new work: it closes"
+        return "is closing, and accepts no new work"
     status = vitals.status
-    # Where nobody else can lead it still does (GN-8), and a balancer may know of nobody else.
+    # A drained replica stays primary if no other can take over (GN-8). It must then keep getting
+    # traffic, because the load balancer may have no other target.
     if status is not None and status.is_drained and not status.is_leading:
         return "is drained, about to be stopped"
     return ""
@@ -202,59 +202,59 @@ def _view(vitals: Vitals, asked: ProbeOptions) -> str:
 
 
 def _contact(vitals: Vitals, asked: ProbeOptions) -> str:
-    """By what was heard when, never by who is remembered as the primary (HC-3)."""
+    """Check how recently the primary was heard from, not merely that one is known (HC-3)."""
     status = vitals.status
     if status is None:
         return _not_open(vitals)
     if status.primary == status.slot:
-        return "" if vitals.has_quorum else "leads, and has no proof of a quorum"
+        return "" if vitals.has_quorum else "is the primary, but has no proof of a quorum"
     heard_ms = status.primary_heard_ms
     if heard_ms is None:
-        return "has not heard a primary yet"
+        return "has not heard from a primary yet"
     if heard_ms <= status.silence_ms:
         return ""
-    return f"last heard its primary {heard_ms:,.0f} ms ago ({status.silence_ms:,.0f} allowed)"
+    return f"last heard from its primary {heard_ms:,.0f} ms ago ({status.silence_ms:,.0f} allowed)"
 
 
 def _lag(vitals: Vitals, asked: ProbeOptions) -> str:
     if vitals.status is None:
         return _not_open(vitals)
     if vitals.lag_ms is None:
-        return "has not caught up with the group since it began"
+        return "has not caught up with the group since it started"
     if vitals.lag_ms <= asked.lag_ms_max:
         return ""
     return f"{vitals.lag_ms:,.0f} ms behind the group ({asked.lag_ms_max:,.0f} allowed)"
 
 
 def _primary(vitals: Vitals, asked: ProbeOptions) -> str:
-    """Only with a proof that holds now: a deposed primary may not have noticed (HC-4)."""
+    """Require current proof of a quorum, since a deposed primary may not have noticed (HC-4)."""
     status = vitals.status
     if status is None:
         return _not_open(vitals)
-    # Each is looked at: they are read one by one while the node goes on (`NodeStatus`).
+    # Test every field: the node keeps running while the fields of `NodeStatus` are read.
     is_its_own = status.primary == status.slot and status.condition is Condition.NORMAL
     if not (is_its_own and status.is_leading):
-        return f"does not lead view {status.view}"
+        return f"is not the primary in view {status.view}"
     if status.is_abdicated or not vitals.has_quorum:
-        return f"led view {status.view}, and has no proof of a quorum"
+        return f"was the primary in view {status.view}, but has no proof of a quorum"
     if not vitals.leads:
-        return f"leads view {status.view}, and takes no calls yet"
+        return f"is the primary in view {status.view}, but does not accept calls yet"
     if asked.view is not None and asked.view != status.view:
-        return f"leads view {status.view}, not {asked.view}"
+        return f"is the primary in view {status.view}, not {asked.view}"
     return ""
 
 
 def _backup(vitals: Vitals, asked: ProbeOptions) -> str:
     status = vitals.status
     if status is None:
-        return _not_open(vitals) or "is alone: there is nobody to follow"
+        return _not_open(vitals) or "is a standalone engine, so it cannot be a backup"
     if status.condition is Condition.NORMAL and status.primary != status.slot:
         return ""
-    return f"does not follow in view {status.view}"
+    return f"is not a backup in view {status.view}"
 
 
 def _not_open(vitals: Vitals) -> str:
-    """An engine that is alone leads its group of one, once it is open."""
+    """Return the result without a node status: a standalone engine passes once it is open."""
     return "not open yet" if vitals.stage in (Stage.OPENING, Stage.BLANK) else ""
 
 

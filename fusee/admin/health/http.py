@@ -1,7 +1,7 @@
-r"""The little of HTTP that the health port speaks: one request without a body. Pure.
+"""The subset of HTTP that the health port speaks: one request without a body. Does no I/O.
 
-Whatever else comes is refused with its code. Nothing is guessed, so there is no way to make this
-port and a proxy in front of it read the same bytes as different requests.
+Anything else is refused with an error status. The parser never guesses, so this port and a proxy in
+front of it cannot read the same bytes as different requests.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _HEADER = re.compile(rb"([!#$%&'*+.^_`|~0-9A-Za-z-]+):[\t ]*([\t -~\x80-\xff]*)"
 
 
 class BadHead(Exception):
-    """A request that is not answered."""
+    """A request that is refused with the HTTP status `code`."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -32,7 +32,7 @@ class BadHead(Exception):
 
 
 class HttpRequest(msgspec.Struct, frozen=True):
-    """What is asked: a path without its first slash, and the query behind it."""
+    """A parsed request: the path without its leading slash, and the query string."""
 
     is_head: bool
     name: str
@@ -40,18 +40,18 @@ class HttpRequest(msgspec.Struct, frozen=True):
 
 
 def read_head(head: bytes) -> HttpRequest:
-    """Return the request of a head, `HEAD_END` included. Raises `BadHead`."""
+    """Parse a request line and its headers, including `HEAD_END`. Raises `BadHead`."""
     first, *lines = head.removesuffix(HEAD_END).split(b"\r\n")
     request = _REQUEST.fullmatch(first)
     if request is None:
-        raise BadHead(400, "that is no request of HTTP/1.0 or 1.1")
+        raise BadHead(400, "this is not an HTTP/1.0 or HTTP/1.1 request")
     for line in lines:
         header = _HEADER.fullmatch(line)
         if header is None:
             raise BadHead(400, "a header is malformed")
         name, value = header[1].lower(), header[2].strip()
         if name == b"transfer-encoding" or (name == b"content-length" and value != b"0"):
-            raise BadHead(400, "requests have no body here")
+            raise BadHead(400, "a request must not have a body")
     if request[1].decode("ascii") not in METHODS:
         raise BadHead(405, WRONG_METHOD)
     name, _, query = request[2].decode("ascii").partition("?")
@@ -59,7 +59,7 @@ def read_head(head: bytes) -> HttpRequest:
 
 
 def write_answer(page: Page, *, is_head: bool = False) -> bytes:
-    """Return the bytes of an answer, after which the connection ends."""
+    """Encode a response that closes the connection."""
     lines = [b"HTTP/1.1 %d %s" % (page.code, HTTPStatus(page.code).phrase.encode())]
     lines += [name + b": " + value for name, value in page.headers()]
     lines.append(b"connection: close")

@@ -1,8 +1,10 @@
-"""The pages of a replica's health: which path says what, as text and as JSON. Pure.
+"""Render the health pages, as text and as JSON. Does no I/O.
 
-page_of("readyz", "exclude=lag", vitals)   ->   503   [+]loop ok
-                                                      [-]contact failed: last heard its ...
-                                                      [+]lag excluded: ok
+For example, `page_of("readyz", "exclude=lag", vitals)` may return status 503 with:
+
+    [+]loop ok
+    [-]contact failed: last heard from its primary ...
+    [+]lag excluded: ok
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.admin.health.checks import CheckResult, Vitals
 
 STATUS = "status"
-"""The page that says everything and is well as long as somebody can say it."""
+"""The page that reports every check. Its HTTP status is always 200."""
 METRICS = "metrics"
 METHODS = ("GET", "HEAD", "OPTIONS")
 """OPTIONS gets the same answer as GET, because HAProxy's `option httpchk` sends it by default."""
@@ -32,14 +34,14 @@ _JSON = "application/json"
 
 
 class Page(msgspec.Struct, frozen=True):
-    """An answer by HTTP."""
+    """An HTTP response."""
 
     code: int
     media_type: str
     body: bytes
 
     def headers(self) -> list[tuple[bytes, bytes]]:
-        """Return the headers that go with it, names in lower case."""
+        """Return the response headers, with lower-case names."""
         return [
             (b"allow", ", ".join(METHODS).encode()),
             (b"content-type", self.media_type.encode()),
@@ -49,7 +51,7 @@ class Page(msgspec.Struct, frozen=True):
 
 
 def page_of(name: str, query: str, vitals: Vitals) -> Page:
-    """Return the page of a name without its slash; the query as it was in the URL."""
+    """Render a page. `name` is the path without its slash, and `query` is still URL-encoded."""
     if name == METRICS:
         return _metrics(vitals)
     probe = name.removesuffix(".json")
@@ -66,7 +68,7 @@ def page_of(name: str, query: str, vitals: Vitals) -> Page:
     found = examine(checks, vitals, asked)
     code = 200 if probe == STATUS or all(one.is_ok for one in found) else 503
     if probe == name:
-        # A name may be of another release: a probe must not fail for it, but shall not hide it.
+        # An unknown check name may come from another release. Report it, but do not fail the probe.
         unheard = [f'[!]there is no check "{check}" to exclude' for check in unknown]
         return text_page(code, "\n".join([*map(_line, found), *unheard]))
     body = {"ok": all(one.is_ok for one in found), "checks": _by_name(found)}
@@ -91,7 +93,7 @@ def _metrics(vitals: Vitals) -> Page:
 
 
 def _read(query: str) -> tuple[ProbeOptions, list[str]]:
-    """Return what a query asks, and the checks in it that do not exist. Raises ValueError."""
+    """Parse a query string into options and unknown check names. Raises `ValueError`."""
     exclude: set[str] = set()
     numbers: dict[str, int] = {}
     for name, value in parse_qsl(query, keep_blank_values=True, max_num_fields=PARAMETERS_MAX):
@@ -101,10 +103,11 @@ def _read(query: str) -> tuple[ProbeOptions, list[str]]:
             pass  # Kubernetes lists its checks only with this parameter. These pages always do.
         elif name not in ("max_lag_ms", "view"):
             raise ValueError(
-                f"no parameter {name!r}; there are exclude, max_lag_ms, verbose and view"
+                f"unknown parameter {name!r}; the parameters are exclude, max_lag_ms, verbose and"
+                " view"
             )
         elif not (value.isascii() and value.isdigit() and len(value) < 16):
-            raise ValueError(f"{name}={value!r}: a whole number")
+            raise ValueError(f"{name}={value!r}: expected a whole number")
         else:
             numbers[name] = int(value)
     asked = ProbeOptions(frozenset(exclude), view=numbers.get("view"))

@@ -1,7 +1,7 @@
-"""The port where a replica's health is asked: plain HTTP on a thread of its own.
+"""The health port: a plain HTTP server on its own thread.
 
-The thread goes on while the application's loop is blocked, or its node's disk hangs, which is when
-orchestrators ask. It reads numbers that others publish, and never waits for anybody.
+The thread keeps answering while the application's loop is blocked or the disk is stalled, which is
+when the probes matter. It only reads values that other threads publish, and never waits for them.
 """
 
 from __future__ import annotations
@@ -27,33 +27,34 @@ if TYPE_CHECKING:
     from fusee.admin.health.checks import Vitals
 
 LOOK_S = 1.0
-"""So often the engine is looked at though nobody asks: a lag and a silence have a beginning."""
+"""How often the engine is sampled without a request, to learn when a lag or a stall began."""
 PATIENCE_S = 5.0
-"""How long a connection may take to ask, and then to take its answer."""
+"""How long a client may take to send its request and read the response."""
 CLOSE_S = 2.0
 
 
 class HealthServer:
-    """Answers until it is closed. `look` is called on its thread only."""
+    """Serves the health pages until it is closed. The callback runs only on its thread."""
 
     def __init__(self, look: Callable[[], Vitals]) -> None:
         self._look = look
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
-        self._open: dict[asyncio.StreamWriter, bool] = {}  # Whether it has asked; oldest first.
+        # True once it has been answered; oldest first.
+        self._open: dict[asyncio.StreamWriter, bool] = {}
         self._answering: dict[asyncio.Task[None], asyncio.StreamWriter] = {}
         self._refused = RefusalCounter()
         self._thread: Thread | None = None
 
     def open(self, host: str, port: int) -> None:
-        """Begin to answer. Raises OSError where the address cannot be had."""
+        """Start serving. Raises `OSError` if the address cannot be bound."""
         assert self._thread is None, "a server is opened once"
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         try:
             listener = socket.create_server((host, port), family=family)
         except OSError as error:
             self._loop.close()
-            text = f"health cannot be told at {join_address(host, port)}: {error.strerror}"
+            text = f"cannot open the health port at {join_address(host, port)}: {error.strerror}"
             raise OSError(error.errno, text) from None
         # By descriptor, because uvloop detaches the socket object that it is given.
         fork.keep_from_children(listener.fileno())
@@ -61,7 +62,7 @@ class HealthServer:
         self._thread.start()
 
     def close(self) -> None:
-        """End all connections and the thread. Idempotent, and takes a moment."""
+        """Close all connections and stop the thread. Idempotent; blocks briefly."""
         if self._thread is not None:
             wake_loop(self._loop)(self._is_over.set)
             self._thread.join(CLOSE_S)
@@ -79,14 +80,15 @@ class HealthServer:
         self._look_on()
         server = await asyncio.start_server(self._take, sock=listener, limit=HEAD_BYTES_MAX)
         await self._is_over.wait()
-        server.close()  # The runner cancels what still goes on.
+        server.close()  # The runner cancels the remaining tasks.
 
     def _look_on(self) -> None:
         self._loop.call_later(LOOK_S, self._look_on)
         self._look()
 
     def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # A task of our own: some Pythons log an error when one that the server made is cancelled.
+        # Create the task here: some Python versions log an error when a task that the server
+        # created is cancelled.
         task = self._loop.create_task(self._answer(reader, writer))
         self._answering[task] = writer
         task.add_done_callback(lambda ended: self._answering.pop(ended).close())
@@ -101,19 +103,20 @@ class HealthServer:
             self._say(writer, write_answer(text_page(bad.code, str(bad))))
             self._refuse(writer, "not a probe")
         except asyncio.IncompleteReadError as error:
-            if error.partial:  # Some balancers only look whether the port is open.
+            if error.partial:  # Some load balancers only test whether the port is open.
                 self._refuse(writer, "cut off")
         except TimeoutError:
             self._refuse(writer, "too slow")
         except OSError:
-            pass  # It has left.
+            pass  # The client has disconnected.
         finally:
             self._open.pop(writer, None)
 
     def _let_in(self, writer: asyncio.StreamWriter) -> None:
         self._open[writer] = False
         if len(self._open) > HEALTH_CONNECTIONS_MAX:
-            # The oldest goes: a probe asks at once, and must not be kept out by others.
+            # Drop the oldest idle connection. A probe sends its request at once, and idle clients
+            # must not lock it out.
             oldest = next(one for one, has_asked in self._open.items() if not has_asked)
             self._refuse(oldest, "too many")
             oldest.transport.abort()
@@ -125,7 +128,7 @@ class HealthServer:
 
     def _refuse(self, writer: asyncio.StreamWriter, reason: str) -> None:
         if self._open.pop(writer, None) is None:
-            return  # It has given way, and was counted then.
+            return  # It was already dropped and counted.
         who = writer.get_extra_info("peername") or ("?", 0)
         self._refused.note(join_address(who[0], who[1]), reason, "at the health port")
 

@@ -1,6 +1,6 @@
-"""A replica's metrics as the text that Prometheus reads. Needs the extra `fusee[server]`.
+"""Render a replica's metrics in the Prometheus text format. Needs the extra `fusee[server]`.
 
-The library's own registry is left alone: it is the application's.
+The default registry of prometheus-client belongs to the application, and is not used.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 MEDIA_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _FAMILIES = {"counter": CounterMetricFamily, "gauge": GaugeMetricFamily}
 _PROCESS = ProcessCollector(registry=None)
-"""Made once: it reads the boot time, which moves with the clock and would look like a restart."""
+"""Created once: it reads the boot time, which drifts with the clock and would mimic a restart."""
 
 
 class _Look(Collector):
-    """One look at a replica."""
+    """Collects the metrics of one snapshot of a replica."""
 
     def __init__(self, vitals: Vitals) -> None:
         self._vitals = vitals
@@ -38,7 +38,7 @@ class _Look(Collector):
         self._who = {label: name for label, name in named.items() if name is not None}
 
     def collect(self) -> Iterator[Metric]:
-        """Yield each metric of which something is known."""
+        """Yield each metric that has samples."""
         families = (*self._numbers(), *self._histograms(), *self._process())
         return (family for family in families if family.samples)
 

@@ -1,11 +1,10 @@
-"""The metrics of a replica: all that `fusee cluster status` and the probes say of it (MX-1). Pure.
+"""The metrics of a replica: everything that `cluster status` and the probes report (MX-1).
 
-    Vitals ──> CATALOGUE: each metric reads its own samples ──> fusee.admin.metrics.exposition
+Each metric in `CATALOGUE` reads its samples from `Vitals`, which holds the status that the node
+publishes anyway. `fusee.admin.metrics.work` has the metrics that an engine measures.
 
-These are read from the status that the node publishes anyway; `fusee.admin.metrics.work` has the
-metrics that an engine measures. What a replica does not know has no sample, never a 0, which would
-spoil a `min` (MX-2). Labels have bounded values (MX-3). Never rename a metric: users' alerts and
-dashboards depend on the names.
+An unknown value has no sample, because a 0 would spoil a `min` (MX-2). Each label has a bounded set
+of values (MX-3). Never rename a metric: users' alerts and dashboards depend on the names.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from fusee.vr.status import NodeStatus, PeerStatus
 from fusee.wire.admin_messages import ReplicaCondition
 
 Samples = Mapping[tuple[str, ...], float | None]
-"""By the values of a metric's labels. None is not known."""
+"""Maps label values to a sample. None means that the value is unknown."""
 Read = Callable[[Vitals], Samples]
 
 
@@ -38,11 +37,11 @@ class Metric(msgspec.Struct, frozen=True):
 
     @property
     def kind(self) -> Literal["counter", "gauge"]:
-        """As Prometheus has it, by the name."""
+        """The Prometheus type, derived from the name."""
         return "counter" if self.name.endswith("_total") else "gauge"
 
     def samples(self, vitals: Vitals) -> dict[tuple[str, ...], float]:
-        """Return what is known, by the values of `labels`."""
+        """Return the known samples, keyed by the values of `labels`."""
         found = self.read(vitals).items()
         return {labels: float(value) for labels, value in found if value is not None}
 
@@ -86,7 +85,7 @@ def _timestamp(at_us: int) -> float | None:
     return at_us / 1e6 if at_us else None
 
 
-# ---------------------------------------------------------------- what takes more than a line
+# ---------------------------------------------------------------- derived values
 
 
 def _identity(vitals: Vitals) -> Samples:
@@ -122,7 +121,7 @@ def _flags(status: NodeStatus) -> Samples:
 
 
 def _flags_of_backup(peer: PeerStatus) -> dict[str, bool]:
-    """Only the primary hears the answers to its heartbeats."""
+    """Return a backup's flags. Only the primary knows them, from its heartbeat replies."""
     if peer.echo_ms is None or peer.lag is None:
         return {}
     return {CUT_OFF: is_cut_off(peer.echo_ms), BEHIND: is_behind(peer.lag, peer.lag_ms)}
@@ -137,7 +136,7 @@ def _peer_flags(status: NodeStatus) -> Samples:
 
 
 def _margin(vitals: Vitals) -> Samples:
-    """Backups count as `cluster status` counts them (AD-9), but by the primary's word alone."""
+    """Count the spare backups as `cluster status` does, from the primary's data alone (AD-9)."""
     status = vitals.status
     if status is None or not _is_primary(vitals):
         return {}
@@ -166,64 +165,85 @@ def _refused(vitals: Vitals) -> Samples:
 
 _PEER = ("peer",)
 _REPLICA = (
-    Metric("fusee_build_info", "Always 1.", lambda _: {(__version__,): 1}, ("version",)),
-    Metric("fusee_replica_info", "Always 1, in a group.", _identity, ("group_id", "slot")),
-    Metric("fusee_replica_status", "1 for the status it is in, else 0.", _status, ("status",)),
-    Metric("fusee_replica_flag", "1 while the flag holds, else 0.", _of_node(_flags), ("flag",)),
+    Metric(
+        "fusee_build_info",
+        "Always 1. The label is the Fusee version.",
+        lambda _: {(__version__,): 1},
+        ("version",),
+    ),
+    Metric(
+        "fusee_replica_info",
+        "Always 1. The labels are the group's ID and the replica's slot.",
+        _identity,
+        ("group_id", "slot"),
+    ),
+    Metric(
+        "fusee_replica_status", "1 for the replica's current status, else 0.", _status, ("status",)
+    ),
+    Metric(
+        "fusee_replica_flag",
+        "1 while the replica's flag is set, else 0.",
+        _of_node(_flags),
+        ("flag",),
+    ),
     Metric(
         "fusee_replica_is_primary",
-        "1 while it leads with proof of a quorum, and takes calls.",
+        "1 while the replica is the primary, has proof of a quorum and accepts calls.",
         lambda vitals: {(): _is_primary(vitals)},
     ),
     Metric(
         "fusee_replica_has_primary",
-        "1 while it has a quorum as the primary, or has just heard its primary.",
+        "1 while the replica is a primary with a quorum, or has recently heard from the primary.",
         lambda vitals: {(): _has_primary(vitals)},
     ),
     Metric(
         "fusee_health_check",
-        "1 while that check of the probes passes, else 0.",
+        "1 while the health check passes, else 0.",
         lambda vitals: {(check.value,): holds(check, vitals) for check in Check},
         ("check",),
     ),
 )
 _GROUP = (
-    Metric("fusee_replica_view", "The view that it is in.", _number(lambda it: it.view)),
+    Metric("fusee_replica_view", "The replica's current view number.", _number(lambda it: it.view)),
     Metric(
         "fusee_view_begun_timestamp_seconds",
-        "When the last view began that it was normal in.",
+        "The Unix time at which the replica's last normal view began.",
         _number(lambda it: _timestamp(it.view_since_us)),
     ),
     Metric(
         "fusee_view_changes_total",
-        "Views that began on it, by why the one before had ended.",
+        "Views that began on this replica, by the reason why the previous view ended.",
         _of_node(lambda it: {(cause.value,): count for cause, count in it.views_begun.items()}),
         ("reason",),
     ),
     Metric(
         "fusee_group_epoch",
-        "Rises with each change of members or format level.",
+        "The group's epoch, which rises with each change of members or format level.",
         _number(lambda it: it.epoch),
     ),
-    Metric("fusee_group_replicas", "Members of its group.", _number(lambda it: it.member_count)),
+    Metric(
+        "fusee_group_replicas",
+        "The number of members in the group.",
+        _number(lambda it: it.member_count),
+    ),
     Metric(
         "fusee_quorum_replicas",
-        "Members that make a quorum.",
+        "The number of members that form a quorum.",
         _number(lambda it: quorum_size(it.member_count)),
     ),
     Metric(
         "fusee_quorum_margin_replicas",
-        "Members that can be lost before commits stop. Of the primary only.",
+        "Members that can be lost before commits stop. Primary only.",
         _margin,
     ),
     Metric(
         "fusee_silence_timeout_seconds",
-        "After so long without a word it suspects its primary.",
+        "How long a backup waits for a silent primary before it asks for a view change.",
         _number(lambda it: _seconds(it.silence_ms)),
     ),
     Metric(
         "fusee_quorum_timeout_seconds",
-        "After so long without a quorum it stops acting as the primary.",
+        "How long a primary waits for a quorum before it steps down.",
         _number(lambda it: _seconds(it.quorum_ms)),
     ),
     Metric(
@@ -238,76 +258,88 @@ _GROUP = (
     ),
     Metric(
         "fusee_node_loop_lag_seconds",
-        "How late the thread of its node wakes at most, but for a dozen times a minute.",
+        "How late the node's thread wakes, ignoring the dozen worst delays of each minute.",
         _number(lambda it: _seconds(it.loop_lag_ms)),
     ),
 )
 _LOG = (
-    Metric("fusee_log_head_op", "Its newest batch.", _number(lambda it: it.head_op)),
-    Metric("fusee_log_durable_op", "So far its disk has all.", _number(lambda it: it.durable_op)),
-    Metric("fusee_log_commit_op", "So far it knows of a quorum.", _number(lambda it: it.commit_op)),
+    Metric(
+        "fusee_log_head_op",
+        "The op number of the newest batch in the replica's log.",
+        _number(lambda it: it.head_op),
+    ),
+    Metric(
+        "fusee_log_durable_op",
+        "The op number up to which the replica's log is durable.",
+        _number(lambda it: it.durable_op),
+    ),
+    Metric(
+        "fusee_log_commit_op",
+        "The op number up to which the replica knows the log to be committed.",
+        _number(lambda it: it.commit_op),
+    ),
     Metric(
         "fusee_engine_lag_seconds",
-        "Age of the oldest commit that its engine has not taken in.",
+        "The age of the oldest committed batch that the engine has not applied.",
         lambda vitals: {(): _seconds(vitals.lag_ms)},
     ),
     Metric(
         "fusee_repair_operations_total",
-        "Damaged batches and copies of the superblock that were made whole.",
+        "Damaged batches and superblock copies that were repaired.",
         _number(lambda it: it.repaired),
     ),
     Metric(
         "fusee_repair_timestamp_seconds",
-        "When the last of them was.",
+        "The Unix time of the last repair.",
         _number(lambda it: _timestamp(it.repaired_at_us)),
     ),
 )
 _OTHERS = (
     Metric(
         "fusee_peer_connected",
-        "1 while it has a connection to the peer, else 0.",
+        "1 while the replica has a connection to the peer, else 0.",
         _of_peers(lambda peer: peer.is_connected),
         _PEER,
     ),
     Metric(
         "fusee_peer_silence_seconds",
-        "How long ago the peer said something. Backups need not speak to each other.",
+        "Time since the last message from the peer. Backups may be silent towards each other.",
         _of_peers(lambda peer: _seconds(peer.heard_ms)),
         _PEER,
     ),
     Metric(
         "fusee_peer_flag",
-        "1 while the flag holds of the peer, else 0. But for set_back, of the primary only.",
+        "1 while the peer's flag is set, else 0. Primary only, except for set_back.",
         _of_node(_peer_flags),
         ("peer", "flag"),
     ),
     Metric(
         "fusee_replication_lag_seconds",
-        "Age of the oldest batch that the peer's disk lacks. Of the primary only.",
+        "The age of the oldest batch that is not yet durable on the peer. Primary only.",
         _of_acks(lambda peer: _seconds(peer.lag_ms)),
         _PEER,
     ),
     Metric(
         "fusee_replication_lag_ops",
-        "Batches that the peer's disk lacks. Of the primary only.",
+        "Batches that are not yet durable on the peer. Primary only.",
         _of_acks(lambda peer: peer.lag),
         _PEER,
     ),
     Metric(
         "fusee_replication_lag_bytes",
-        "Bytes that the peer's disk lacks. Of the primary only.",
+        "Bytes that are not yet durable on the peer. Primary only.",
         _of_acks(lambda peer: peer.lag_bytes),
         _PEER,
     ),
     Metric(
         "fusee_learner_lag_ops",
-        "Batches that a replica lacks which is to be a member. Of the primary only.",
+        "Batches that a joining replica still lacks. Primary only.",
         _of_node(lambda it: {(str(one.slot),): one.lag for one in it.learners}),
         ("slot",),
     ),
     Metric(
         "fusee_clock_offset_seconds",
-        "How far a wall clock is ahead of the middle one, its own too. Of the primary only.",
+        "How far each member's wall clock is ahead of the group's median. Primary only.",
         _clocks,
         _PEER,
     ),
@@ -315,24 +347,24 @@ _OTHERS = (
 _SECURITY = (
     Metric(
         "fusee_connections_refused_total",
-        "Connections that were refused, by it or to it.",
+        "Connections that this replica refused, or that a peer refused to accept from it.",
         _refused,
         ("port", "reason"),
     ),
     Metric(
         "fusee_tls_certificate_expiry_timestamp_seconds",
-        "When the certificate ends that it shows now.",
+        "The Unix time at which the certificate in use expires.",
         _of_certificate(lambda it: {(): it.expires_at_s}),
     ),
     Metric(
         "fusee_tls_reloads_total",
-        "Renewed certificates, by result.",
+        "Reloads of a renewed certificate, by result.",
         _of_certificate(lambda it: _by_word(it.reloads)),
         ("result",),
     ),
     Metric(
         "fusee_tls_renewal_rejected",
-        "1 while the files of its certificate do not serve, and older ones are in use.",
+        "1 while the certificate files on disk are rejected and the previous ones stay in use.",
         _of_certificate(lambda it: {(): it.is_rejected}),
     ),
 )

@@ -1,7 +1,7 @@
-"""The metrics of an engine's work: names for the fields of its `Measurements`. Pure.
+"""The metrics of an engine's work: names for the fields of its `Measurements`.
 
-The rules of `fusee.admin.metrics.replica` hold here too. A histogram whose help ends with
-"Sampled." does not see every event on a busy engine, so its count is no rate (MX-5).
+The rules of `fusee.admin.metrics.replica` apply here too. A histogram whose help ends with
+"Sampled." does not see every event on a busy engine, so its count cannot be used as a rate (MX-5).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Labelled = Mapping[tuple[str, ...], T]
-"""By the values of a metric's labels."""
+"""Maps label values to a sample."""
 _MESSAGE_TYPES: tuple[type, ...] = get_args(AnyMessage)
 
 
@@ -139,7 +139,7 @@ WORK_METRICS = (
     ),
     Metric(
         "fusee_runs_held",
-        "Open runs that cannot go on without an operator. Primary only.",
+        "Open runs that cannot continue without an operator. Primary only.",
         _measured(_runs_held),
         ("workflow", "reason"),
     ),

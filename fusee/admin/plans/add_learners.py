@@ -1,8 +1,8 @@
-"""Blank replicas become members of a group that goes on: what is asked of whom.
+"""The steps that add blank replicas to a running group.
 
-    reserved ──> learner, with the present table ──> member, once the group has decided so
-
-Each step is found done when the same command comes again, so it may end anywhere.
+A replica is reserved for a slot, becomes a learner that knows the current member table, and becomes
+a member when the group commits the change. Each step is idempotent, so the command may be
+interrupted anywhere and repeated.
 """
 
 from __future__ import annotations
@@ -29,34 +29,34 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import Answer, Question, StatusReply
 
     Ask = Callable[[Question], Awaitable[Answer]]
-    """Asks the replica that is to be the new member."""
+    """Sends a request to the new replica."""
 
 _COMES_TO_NOTHING = (RequestRefusalReason.NOT_LEADING, RequestRefusalReason.OTHER_EPOCH)
-"""Refusals that another look may answer."""
+"""Refusals after which the command polls the group and retries."""
 
 
 class CannotJoin(Exception):
-    """The members stay as they are; the text says why, and what to do."""
+    """The membership was not changed. The message says why, and what to do."""
 
 
 class JoinTimeout(Exception):
-    """The members are as before when the time is up; the text says who was waited for."""
+    """The membership did not change in time. The message names the learner that was late."""
 
 
 def joined_as(view: GroupView, new: StatusReply) -> Member | None:
-    """Return the row of a replica that is a member, unless the members have never changed."""
+    """Return a replica's row if a membership change has already made it a member."""
     if new.group_id != view.group_id or new.epoch <= FIRST_EPOCH:
         return None
     is_in_view = any(one.incarnation == new.incarnation for one in view.replicas)
     if view.epoch > new.epoch and not is_in_view:
-        return None  # It was replaced itself, and has not heard of it.
+        return None  # It has since been replaced, and does not know it.
     return next((one for one in new.members if one.incarnation == new.incarnation), None)
 
 
 def check_new(view: GroupView, new: StatusReply, slots: range) -> None:
-    """Check that a replica may learn, to have one of these slots. Raises `CannotJoin`."""
+    """Check that a replica may become a learner for one of `slots`. Raises `CannotJoin`."""
     if new.cluster != view.cluster:
-        raise CannotJoin(f"{new.name} is of cluster {new.cluster}, not of {view.cluster}")
+        raise CannotJoin(f"{new.name} belongs to cluster {new.cluster}, not to {view.cluster}")
     if new.readable_level < view.format_level:
         raise CannotJoin(
             f"{view.cluster} has committed format level {view.format_level}, and {new.name} reads"
@@ -68,12 +68,13 @@ def check_new(view: GroupView, new: StatusReply, slots: range) -> None:
     )
     if not is_waiting and not (is_ours and new.status == ReplicaCondition.LEARNER):
         raise CannotJoin(
-            f"{new.name} is in status {new.status}, and not blank: begin with an empty directory"
+            f"{new.name} already has data or another reservation (its status is {new.status}):"
+            " start it on an empty directory"
         )
 
 
 def check_apart(replicas: Sequence[ReplicaView | StatusReply]) -> None:
-    """Check that these can be in one table, before anybody is reserved. Raises `CannotJoin`."""
+    """Check that names and addresses are unique, before any reservation. Raises `CannotJoin`."""
     for what in ("name", "address"):
         values = [getattr(one, what) for one in replicas]
         twice = next((value for value in values if values.count(value) > 1), None)
@@ -82,9 +83,9 @@ def check_apart(replicas: Sequence[ReplicaView | StatusReply]) -> None:
 
 
 async def teach(view: GroupView, slot: int, new: StatusReply, ask: Ask) -> Member:
-    """Let a blank replica take the log of the group; return what it is to be in the table.
+    """Make a blank replica a learner of the group. Return its future row in the member table.
 
-    Raises `CannotJoin` where it refuses, and what `ask` raises.
+    Raises `CannotJoin` if the replica refuses, and whatever `ask` raises.
     """
     if new.status == ReplicaCondition.LEARNER:
         return Member(slot, new.name, new.address, new.incarnation)
@@ -104,9 +105,9 @@ async def teach(view: GroupView, slot: int, new: StatusReply, ask: Ask) -> Membe
 
 
 def epoch_of(answer: Answer) -> int | None:
-    """Return since which epoch the new ones are members; None if the group must be looked at again.
+    """Return the epoch in which the learners became members, or None if the caller must retry.
 
-    Raises `CannotJoin` for a refusal that stays one, and `JoinTimeout`.
+    Raises `CannotJoin` for a permanent refusal, and `JoinTimeout`.
     """
     if isinstance(answer, Replaced):
         return answer.epoch
@@ -123,4 +124,4 @@ def _refused(answer: Answer) -> CannotJoin:
         if isinstance(answer, RequestRefusal)
         else f"it answered with {type(answer).__name__}"
     )
-    return CannotJoin(f"{text}. What was done stays: see to that, and run it again")
+    return CannotJoin(f"{text}. Fix that and repeat the command; it resumes where it stopped")

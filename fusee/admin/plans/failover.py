@@ -1,7 +1,7 @@
-"""Moving the lead: what may be asked of whom, and what has come of it. Pure.
+"""Plan a failover, and recognise when it is complete. Does no I/O.
 
-A failover is known by the view that it ends. That view can end only once, so whoever asked for
-it, and however often, finds the same outcome: the first later view that a quorum is in (AD-6).
+A failover is identified by the view that it ends. A view ends only once, so repeated and concurrent
+requests all see the same outcome: the first later view that has a quorum (AD-6).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class FailoverRefused(Exception):
-    """The lead stays where it is; the text says why, and what to do."""
+    """The primary was not changed. The message says why, and what to do."""
 
 
 class FailoverPlan(msgspec.Struct, frozen=True):
@@ -31,27 +31,30 @@ class FailoverPlan(msgspec.Struct, frozen=True):
     """The view that ends."""
     to: ReplicaView
     head_op: int
-    """What was ordered by then; a quorum has it before this is done."""
+    """The primary's last durable op at planning time. A quorum must hold it at the end."""
 
 
 def plan_move(view: GroupView, to: str | None) -> FailoverPlan:
-    """Return who hands over to whom. Raises `FailoverRefused` with the reason of every
-    candidate."""
+    """Choose the primary's successor. Raises `FailoverRefused` with each candidate's state."""
     leader = view.primary
     if leader is None:
         raise FailoverRefused(
-            f"{view.reasons[0].text}: there is nobody to hand over the lead. A quorum elects a"
-            " primary by itself"
+            f"{view.reasons[0].text}: there is no primary that could hand over. A quorum of"
+            " replicas elects one automatically"
         )
     candidates = candidates_of(view)
     told = "".join(f"\n  {line}" for line in lines_of(candidates))
     primary = view.replicas[leader.slot]
     if to == primary.name:
-        raise FailoverRefused(f"{to} leads already, view {leader.view}")
+        raise FailoverRefused(f"{to} is already the primary, in view {leader.view}")
     eligible = [one for one in candidates if one.is_eligible]
     chosen = next((one for one in eligible if to in (None, one.replica.name)), None)
     if chosen is None:
-        who = f"{to} cannot lead" if to is not None else "nobody else can lead"
+        who = (
+            f"{to} cannot become primary"
+            if to is not None
+            else "no other replica can become primary"
+        )
         advice = (
             f"\nTry: fusee cluster failover --to {eligible[0].replica.name}" if eligible else ""
         )
@@ -70,17 +73,19 @@ def lines_of(candidates: tuple[Candidate, ...]) -> list[str]:
 
 
 def who_suspects(view: GroupView) -> list[ReplicaView]:
-    """Return who is asked to leave the view of a primary that does not answer.
+    """Return the replicas that must leave the view of a primary that does not answer.
 
-    Raises `FailoverRefused` where a primary answers, or no quorum is there to elect another one.
+    Raises `FailoverRefused` if a primary answers, or if there is no quorum to elect another.
     """
     if view.primary is not None:
-        raise FailoverRefused(f"{view.primary.replica} leads and answers: leave out --unplanned")
+        raise FailoverRefused(
+            f"{view.primary.replica} is the primary and answers: leave out --unplanned"
+        )
     if view.answering < view.quorum:
         raise FailoverRefused(
-            f"{view.reasons[0].text}. Only a quorum can choose a primary without losing what was"
-            " acknowledged, so nothing here forces one: bring replicas back. If they are gone for"
-            " good, see: fusee cluster recover --help"
+            f"{view.reasons[0].text}. Only a quorum can elect a primary without losing"
+            " acknowledged data, so bring replicas back. If they are permanently lost, see: fusee"
+            " cluster recover --help"
         )
     return [
         one
@@ -90,7 +95,7 @@ def who_suspects(view: GroupView) -> list[ReplicaView]:
 
 
 def outcome_of(view: GroupView, ended_view: int, head_op: int) -> PrimaryInfo | None:
-    """Return who leads after a view, once a quorum has everything in the new one; None before."""
+    """Return the primary of a view after `ended_view` once a quorum holds `head_op`, else None."""
     leader = view.primary
     if leader is None or leader.view <= ended_view or (view.confirmed_op or 0) < head_op:
         return None

@@ -1,6 +1,7 @@
-"""Which slots blank replicas get in a group that grows, or why it cannot. Pure.
+"""Assign slots to the blank replicas that grow a group. Does no I/O.
 
-1 ──> 3 ──> 5     both new ones at once: a group has an odd number of members
+A group grows from one member to three, or from three to five. Both replicas join at once, because a
+group always has an odd number of members.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def members_since(view: GroupView, new: Sequence[StatusReply]) -> tuple[Member, ...]:
-    """Return the rows of the new ones if they are the members that a growth adds; else none."""
+    """Return the new replicas' rows if an earlier `grow` has already added them, else none."""
     rows = tuple(row for said in new if (row := joined_as(view, said)) is not None)
     size = max((len(said.members) for said in new), default=0)
     are_last = sorted(row.slot for row in rows) == [size - 2, size - 1]
@@ -31,11 +32,11 @@ def slots_of(view: GroupView, new: Sequence[StatusReply]) -> list[int]:
     count = len(view.replicas)
     next_size = next((size for size in GROUP_SIZES if size > count), None)
     if next_size is None:
-        raise CannotJoin(f"{view.cluster} has {count} replicas, and no group has more")
+        raise CannotJoin(f"{view.cluster} has {count} replicas, which is the maximum")
     if len(new) != next_size - count:
         raise CannotJoin(
             f"{view.cluster} has {count} {'replica' if count == 1 else 'replicas'} and grows to"
-            f" {next_size}: name {next_size - count} new ones, --with ADDRESS for each"
+            f" {next_size}: name {next_size - count} new replicas, --with ADDRESS for each"
         )
     slots = range(count, next_size)
     for said in new:
@@ -46,7 +47,7 @@ def slots_of(view: GroupView, new: Sequence[StatusReply]) -> list[int]:
     found = [said.slot if said.group_id else next(free, -1) for said in new]
     if sorted(found) != list(slots):
         raise CannotJoin(
-            f"{' and '.join(said.name for said in new)} wait for the same slot: begin one of them"
-            " with an empty directory again"
+            f"{' and '.join(said.name for said in new)} are reserved for the same slot: restart"
+            " one of them on an empty directory"
         )
     return found

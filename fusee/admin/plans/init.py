@@ -1,11 +1,10 @@
-"""How blank replicas become a group: who gets which slot, or why it cannot be. Pure.
+"""Plan and carry out `fusee cluster init`, which turns blank replicas into a group.
 
-    every replica reserved ──> every replica gets the table of members
+First every replica is reserved for a slot, and only then does each get the member table. A replica
+accepts the table only if it is reserved (F-1, F-2). A repeated command finishes an interrupted one:
+it reads the group's ID and the assigned slots from the replicas' replies.
 
-Only who is reserved takes a table, and nobody gets one before all are reserved (F-1, F-2).
-
-The same command finishes a founding that was cut off: it finds the group's id and the slots
-that are taken in what the replicas say, and goes on from there.
+The caller supplies the function that sends requests, so this module does no I/O.
 """
 
 from __future__ import annotations
@@ -35,46 +34,46 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import Answer, Question, StatusReply
 
     Ask = Callable[[str, Question], Awaitable[Answer]]
-    """Asks the replica at an address."""
+    """Sends a request to the replica at an address."""
 
 
 class InitRefused(Exception):
-    """These replicas cannot be made a group as they are; the text says what to do."""
+    """These replicas cannot form a group in their current state. The message says what to do."""
 
 
 class SlotAssignment(msgspec.Struct, frozen=True):
-    """One replica of the group to be."""
+    """One replica of the new group, and its slot."""
 
     slot: int
     name: str
     address: str
-    """Where the others will find it, by its own word."""
+    """The address that the replica advertises to its peers."""
     asked_at: str
-    """Where this command has found it."""
+    """The address at which this command reached it."""
 
 
 class InitPlan(msgspec.Struct, frozen=True):
-    """A group to be founded, or one that is."""
+    """The group to create, or to finish creating."""
 
     cluster: str
     group_id: bytes
     places: tuple[SlotAssignment, ...]
-    """By slot."""
+    """Ordered by slot."""
     table: tuple[Member, ...] = ()
-    """Of a founding that was cut off after some replica had got it: the others get the same."""
+    """The member table that an interrupted init has already given to some replica, if any."""
     format_level: int = INITIAL_LEVEL
 
     @property
     def in_order(self) -> list[SlotAssignment]:
-        """Return the places in the order in which they are reserved.
+        """Return the slot assignments in the order of reservation, which is by address.
 
-        It is the same for whoever founds a group of these replicas, so that of two who try at
-        once one is stopped at the first replica where they meet.
+        Every command uses the same order, so one of two concurrent inits is refused at the first
+        replica that both want.
         """
         return sorted(self.places, key=lambda place: place.address)
 
     def table_of(self, incarnations: Mapping[int, bytes]) -> tuple[Member, ...]:
-        """Return the first table of members, once every replica is reserved."""
+        """Return the initial member table, once every replica is reserved."""
         return self.table or tuple(
             Member(one.slot, one.name, one.address, incarnations[one.slot]) for one in self.places
         )
@@ -83,10 +82,10 @@ class InitPlan(msgspec.Struct, frozen=True):
 def plan_founding(
     seeds: Sequence[str], asked: Sequence[Asked], fresh_id: bytes, log_of: str | None = None
 ) -> InitPlan:
-    """Return what is to be done. Raises `InitRefused`; nothing has been changed then.
+    """Plan the creation of a group. Raises `InitRefused`, before anything is changed.
 
-    `seeds` are the addresses of the group to be, by slot; `fresh_id` is taken if none of them
-    is reserved yet. `log_of` is the replica whose log the group is to begin with.
+    `seeds` are the replicas' addresses in slot order. `fresh_id` becomes the group's ID unless a
+    replica is already reserved. `log_of` names the replica whose log the group starts with.
     """
     heard = _all_heard(seeds, asked)
     standings = [one.standing for one in heard]
@@ -97,25 +96,27 @@ def plan_founding(
     if len(ids) > 1:
         told = ", ".join(f"{one.name}: {one.group_id.hex() or 'none'}" for one in standings)
         raise InitRefused(
-            f"they belong to, or are reserved for, more than one group ({told}). For replicas that"
-            " were only reserved: fusee cluster init --abort"
+            f"the replicas belong to, or are reserved for, more than one group ({told}). To"
+            " release those that are only reserved: fusee cluster init --abort"
         )
     for one in standings:
         if founded and not one.group_id:
             has_slot = any(member.name == one.name for member in founded[0].members)
             advice = (
-                "a replica that lost its directory does not come back by init, but by fusee cluster"
-                " replace"
+                "a replica that lost its directory rejoins with fusee cluster replace, not with"
+                " init"
                 if has_slot
-                else "to let others join it: fusee cluster grow"
+                else "to add replicas to it: fusee cluster grow"
             )
             raise InitRefused(
-                f"{one.name} is blank, and {founded[0].name} has belonged to group"
-                f" {founded[0].group_id.hex()} before: {advice}"
+                f"{one.name} is blank, but {founded[0].name} already belongs to group"
+                f" {founded[0].group_id.hex()}: {advice}"
             )
     table = founded[0].members if founded else ()
     if table and {member.incarnation for member in table} != {one.incarnation for one in standings}:
-        raise InitRefused("the group is founded, and its members are others: fusee cluster members")
+        raise InitRefused(
+            "the group already exists with different members; see: fusee cluster members"
+        )
     _check_unfinished(standings)
     places = _places(heard)
     group_id = ids.pop() if ids else fresh_id
@@ -123,7 +124,7 @@ def plan_founding(
 
 
 def _format_level(standings: Sequence[StatusReply]) -> int:
-    """Return the newest level that all replicas read, or that of a founding which was cut off."""
+    """Return the newest level that all replicas read, or the level of an interrupted init."""
     oldest = min(standings, key=lambda one: one.readable_level)
     ahead = max(standings, key=lambda one: one.format_level)
     if ahead.format_level > oldest.readable_level:
@@ -135,18 +136,19 @@ def _format_level(standings: Sequence[StatusReply]) -> int:
 
 
 def may_finish(slot: int, epoch: int) -> bool:
-    """Whether who is only reserved for a slot of a founded group may still be founded (F-2).
+    """Return whether init may still finish a reserved replica of an existing group (F-2).
 
-    Slot 0 is founded first, and a later table may name who has come as a learner.
+    Slot 0 always joins first, so it cannot be the unfinished one. After the first epoch, the table
+    may list a replica that joined as a learner.
     """
     return slot > 0 and epoch == FIRST_EPOCH
 
 
 async def carry_out(plan: InitPlan, ask: Ask) -> tuple[Member, ...]:
-    """Found the group; return its first table of members.
+    """Create the group, and return its initial member table.
 
-    It may end anywhere; what was done stays, and the next plan goes on from there. Raises
-    `InitRefused` when a replica refuses, and what `ask` raises.
+    This may be interrupted anywhere, and the next plan resumes from there. Raises `InitRefused` if
+    a replica refuses, and whatever `ask` raises.
     """
     incarnations: dict[int, bytes] = {}
     for place in plan.in_order:
@@ -160,7 +162,7 @@ async def carry_out(plan: InitPlan, ask: Ask) -> tuple[Member, ...]:
         answer = await ask(place.asked_at, question)
         if not isinstance(answer, GroupCreated):
             raise refused(answer)
-        if place.slot == 0:  # The others begin in doubt about what is in its log.
+        if place.slot == 0:  # The other replicas must know how far this log reaches (F-3).
             question = CreateGroup(
                 plan.group_id, table, answer.head, answer.shard_count, plan.format_level
             )
@@ -168,13 +170,13 @@ async def carry_out(plan: InitPlan, ask: Ask) -> tuple[Member, ...]:
 
 
 def refused(answer: Answer) -> InitRefused:
-    """Return the error that a replica's refusal is."""
+    """Convert a replica's refusal to an `InitRefused`."""
     text = (
         answer.text
         if isinstance(answer, RequestRefusal)
         else f"it answered with {type(answer).__name__}"
     )
-    return InitRefused(f"{text}. What was done stays: see to that, and run it again")
+    return InitRefused(f"{text}. Fix that and repeat the command; it resumes where it stopped")
 
 
 def plan_abort(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
@@ -184,27 +186,28 @@ def plan_abort(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
     for one in asked:
         if isinstance(one, Reply) and one.standing.members and one.standing.group_id in ids:
             raise InitRefused(
-                f"{one.standing.name} has been founded: finish it with fusee cluster init"
+                f"{one.standing.name} has already joined the group, so the init cannot be undone:"
+                " finish it with fusee cluster init"
             )
-    # Who is silent may be founded, and would wait for the released ones for ever.
+    # A replica that does not answer may have joined, and would wait forever for the released ones.
     _all_heard([address for one in heard for address in one.standing.named], asked)
     return [one for one in heard if one.standing.group_id and not one.standing.has_log]
 
 
 def _all_heard(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
-    """Return the answers by the order of the seeds, all of which are needed."""
+    """Return the seeds' replies in order. Raises `InitRefused` if one is missing."""
     by_address = {one.address: one for one in asked}
     heard: list[Reply] = []
     for seed in seeds:
         one = by_address[seed]
         if not isinstance(one, Reply):
-            raise InitRefused(f"every replica is needed for this: {one.text}")
+            raise InitRefused(f"every replica must answer: {one.text}")
         heard.append(one)
     return heard
 
 
 def _check_alike(standings: Sequence[StatusReply]) -> None:
-    """Check that these may be one group: of one name, and no two of them the same."""
+    """Check the group's size, its cluster name, and that no two replicas are the same."""
     if len(standings) not in GROUP_SIZES:
         raise InitRefused(
             f"a group has one, three or five replicas, not {len(standings)}: give --seed for each"
@@ -212,49 +215,51 @@ def _check_alike(standings: Sequence[StatusReply]) -> None:
     for one in standings:
         if one.named and len(one.named) != len(standings):
             raise InitRefused(
-                f"the code of {one.name} names {len(one.named)} replicas"
-                f" ({', '.join(one.named)}), and not {len(standings)}: give --seed for each"
+                f"the configuration of {one.name} names {len(one.named)} replicas"
+                f" ({', '.join(one.named)}), not {len(standings)}: give --seed for each"
             )
     clusters = {one.cluster for one in standings}
     if len(clusters) > 1:
-        raise InitRefused(f"they are of different clusters: {', '.join(sorted(clusters))}")
+        raise InitRefused(
+            f"the replicas belong to different clusters: {', '.join(sorted(clusters))}"
+        )
     for what in ("name", "address"):
         values = [getattr(one, what) for one in standings]
         twice = next((value for value in values if values.count(value) > 1), None)
         if twice is not None:
-            raise InitRefused(f"two of them have the {what} {twice}")
+            raise InitRefused(f"two replicas have the {what} {twice}")
     for one in standings:
         if not one.members and one.status != ReplicaCondition.BLANK:
-            raise InitRefused(f"{one.name} is in status {one.status}: look again")
+            raise InitRefused(f"{one.name} is in status {one.status}: try again in a moment")
 
 
 def _check_unfinished(standings: Sequence[StatusReply]) -> None:
-    """Check that nobody is founded who may have lost all but its reservation (L-1)."""
+    """Refuse a replica that may be a former member with only its reservation left (L-1)."""
     epoch = max((one.epoch for one in standings if one.members), default=0)
     for one in standings:
         if epoch and not one.members and not may_finish(one.slot, epoch):
             raise InitRefused(
-                f"{one.name} may have been a member, and has nothing of it: start it on a directory"
-                " that is quite empty, then fusee cluster replace"
+                f"{one.name} may be a former member that lost its data: start it on a completely"
+                " empty directory, then run fusee cluster replace"
             )
 
 
 def _check_log(standings: Sequence[StatusReply], log_of: str | None) -> None:
-    """Check that the group begins with the log that the operator means, or with none."""
+    """Check that only the replica that `--from` names has a log."""
     for one in standings:
         if one.has_log and one.name != log_of:
             raise InitRefused(
-                f"{one.name} has the log of an engine that ran alone. To let the group begin with"
-                f" it: fusee cluster init --from {one.name}. Else give it an empty directory"
+                f"{one.name} has the log of a standalone engine. To start the group with that log:"
+                f" fusee cluster init --from {one.name}. Otherwise give it an empty directory"
             )
     if log_of is not None and not any(
         one.name == log_of and (one.has_log or one.members) for one in standings
     ):
-        raise InitRefused(f"{log_of} has no log that the group could begin with")
+        raise InitRefused(f"{log_of} has no log that the group could start with")
 
 
 def _places(heard: Sequence[Reply]) -> tuple[SlotAssignment, ...]:
-    """Give each its slot: the one that it has, or the next free one by order of the seeds."""
+    """Give each replica its reserved slot, or else the next free one in seed order."""
     taken = {one.standing.slot for one in heard if one.standing.group_id}
     free = iter([slot for slot in range(len(heard)) if slot not in taken])
     places: list[SlotAssignment] = []
@@ -265,7 +270,7 @@ def _places(heard: Sequence[Reply]) -> tuple[SlotAssignment, ...]:
     places.sort(key=lambda place: place.slot)
     if [place.slot for place in places] != list(range(len(places))):
         raise InitRefused(
-            "two founders have met here, and their slots do not fit: fusee cluster init --abort,"
-            " then init once"
+            "two init commands have reserved conflicting slots: run fusee cluster init --abort,"
+            " then run init once"
         )
     return tuple(places)

@@ -1,9 +1,8 @@
-"""Going on without a quorum that is lost for ever: whether it must be, and what it costs.
+"""Plan the recovery of a group that has permanently lost its quorum.
 
-    directories that are left, and who still answers ──> the newest log ──> Outlook
-
-The group is left behind, not repaired: its newest log becomes that of another group (L-4). So it
-is refused where the group could still go on, or where somebody has a newer log (L-6).
+The inputs are the surviving directories and the replies of the replicas that still run. The old
+group is not repaired: its newest log becomes the log of a new group (L-4). Recovery is therefore
+refused if the old group could still form a quorum, or if a running replica has a newer log (L-6).
 """
 
 from __future__ import annotations
@@ -26,37 +25,37 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import StatusReply
 
 _SILENT = (PollFailure.CONNECTION_REFUSED, PollFailure.NO_ANSWER, PollFailure.NO_ROUTE)
-"""What it looks like where nobody is."""
+"""The poll failures that suggest that no replica is running at an address."""
 
 
 class CannotRecover(Exception):
-    """It must not be, or not with these directories; the text says what to do."""
+    """Recovery is unnecessary, or unsafe with these directories. The message says what to do."""
 
 
 class RecoveryPlan(msgspec.Struct, frozen=True):
-    """What is kept and what may be lost. Times are microseconds of group time, None if unknown."""
+    """What a recovery keeps and may lose. Times are group time in microseconds, or None."""
 
     group_id: bytes
     epoch: int
     members: tuple[Member, ...]
     best: str
-    """The directory whose log goes on."""
+    """The directory whose log is recovered."""
     last_op: int
-    """Up to here it can be read."""
+    """The last op that can be read."""
     last_us: int | None
     commit_op: int
-    """Up to here it is known to be what the group had decided."""
+    """The last op that is known to be committed."""
     commit_us: int | None
     damaged_op: int | None = None
-    """The first batch that no copy can give; what follows it is lost."""
+    """The first batch that is damaged in every copy. It and all later batches are lost."""
     is_end_unclear: bool = False
-    """The log may have held more, which cannot be read."""
+    """The end of the log is unreadable, so it may have held more batches."""
     missing: tuple[str, ...] = ()
-    """Of each member that has no part in this, why."""
+    """For each member whose directory was not given, what was found at its address."""
 
 
 def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> RecoveryPlan:
-    """Return what becomes of a group; `remains` are its directories that are left, by path.
+    """Plan a recovery from `remains`, the group's surviving directories by path.
 
     Raises `CannotRecover`.
     """
@@ -65,27 +64,32 @@ def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> Re
     superblock = log.superblock
     if not superblock.is_of_group:
         raise CannotRecover(
-            f"{best} belongs to an engine that runs alone: it needs no quorum, only to be opened"
+            f"{best} belongs to a standalone engine, which needs no quorum: just open it"
         )
     strange = [p for p, one in remains.items() if one.superblock.group_id != superblock.group_id]
     if strange:
-        raise CannotRecover(f"{strange[0]} is of another group than {best}: name those of one")
+        raise CannotRecover(
+            f"{strange[0]} belongs to a different group than {best}: give the directories of one"
+            " group only"
+        )
     for address in asked:
         if isinstance(address, NoReply) and address.trouble not in _SILENT:
-            raise CannotRecover(f"a member may be there, and cannot be asked: {address.text}")
+            raise CannotRecover(
+                f"a member may be running, but its status cannot be read: {address.text}"
+            )
     heard = [one.standing for one in asked if isinstance(one, Reply)]
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
     others = [one for path, one in remains.items() if path != best]
     last_op = log.last_op(others)
-    # The newest table need not lie beside the newest log.
+    # The newest member table may be in a different directory than the newest log.
     latest = max((one.superblock for one in (log, *others)), key=lambda one: one.epoch)
-    # What is decided and nobody can read stops a group for ever, quorum or not.
+    # A committed batch that no replica can read blocks a group forever, even with a quorum.
     if last_op >= log.commit_op or any(one.status not in NO_PART for one in ours):
         _check_lost(latest, remains.values(), ours)
     for one in ours:
         if (one.epoch, one.log_view, one.durable_op) > log.rank:
             raise CannotRecover(
-                f"{one.name} runs, and its log is newer (view {one.log_view}, op"
+                f"{one.name} is running, and its log is newer (view {one.log_view}, op"
                 f" {one.durable_op:,}) than that of {best} (view {log.log_view}, op"
                 f" {log.log.head.op:,}). Stop it, and name its directory as well"
             )
@@ -106,7 +110,7 @@ def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> Re
 
 
 def _newest(remains: Mapping[str, ReadOnlyLog]) -> str:
-    """Return the directory of the newest log that reaches all that is known to be decided."""
+    """Return the directory with the newest log that reaches every op known to be committed."""
     decided = max(one.commit_op for one in remains.values())
     return max(remains, key=lambda at: (min(remains[at].log.head.op, decided), remains[at].rank))
 
@@ -114,7 +118,7 @@ def _newest(remains: Mapping[str, ReadOnlyLog]) -> str:
 def _check_lost(
     latest: Superblock, remains: Collection[ReadOnlyLog], ours: Sequence[StatusReply]
 ) -> None:
-    """Refuse where a quorum of the members is there: then nothing needs to be lost."""
+    """Refuse if a quorum of the members survives, because then no data needs to be lost."""
     newest = max(ours, key=lambda one: one.epoch, default=None)
     table = latest.members
     if newest is not None and newest.epoch > latest.epoch:
@@ -126,15 +130,15 @@ def _check_lost(
     if len(names) >= quorum_size(len(table)):
         raise CannotRecover(
             f"the group is not lost: {' and '.join(names)} are {len(names)} of {len(table)}, which"
-            " is enough. Start them on their directories, and it goes on with all it has. What is"
-            " missing then gets its place again by fusee cluster replace"
+            " is enough. Start them on their directories, and the group resumes without losing"
+            " data. Then restore the missing replicas with fusee cluster replace"
         )
 
 
 def _missing(
     table: Sequence[Member], remains: Collection[ReadOnlyLog], asked: Sequence[Asked]
 ) -> Iterator[str]:
-    """Say of each member whose directory is not given what is found at its address."""
+    """For each member whose directory is not given, say what was found at its address."""
     there = {one.superblock.incarnation for one in remains}
     found = {one.address: one for one in asked}
     for member in table:
@@ -144,9 +148,9 @@ def _missing(
         if isinstance(one, NoReply):
             yield f"{member.name}: {one.text}"
         elif one.standing.incarnation == member.incarnation:
-            yield f"{member.name}: it answers, and stays in the old group: stop it"
+            yield f"{member.name}: it is still running in the old group: stop it"
         else:
-            yield f"{member.name}: at {one.address} another directory answers"
+            yield f"{member.name}: a replica with a different directory answers at {one.address}"
 
 
 def _time_of(log: ReadOnlyLog, op: int) -> int | None:

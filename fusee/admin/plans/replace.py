@@ -1,4 +1,4 @@
-"""Whether a blank replica may take the place of a member."""
+"""Check whether a blank replica may replace a member."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ if TYPE_CHECKING:
 
 
 def successor_of(view: GroupView, name: str, new: StatusReply) -> Member | None:
-    """Return the row of who answers with `new`, if nothing is left to do for a replacement.
+    """Return the row of `new` if it has already replaced the member `name`, else None.
 
-    No table says whose place a member took: one of another name counts once `name` is gone.
+    The member table does not record whom a member replaced. A member with another name counts as
+    the replacement once `name` has left the table.
     """
     row = joined_as(view, new)
     is_still_there = any(one.name == name for one in new.members if one != row)
@@ -23,16 +24,16 @@ def successor_of(view: GroupView, name: str, new: StatusReply) -> Member | None:
 
 
 def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: bool) -> None:
-    """Check that a member may be replaced by who answers with `new`. Raises `CannotJoin`."""
+    """Check that the replica `new` may replace the member `old`. Raises `CannotJoin`."""
     if len(view.replicas) == 1:
         raise CannotJoin(
-            f"{old.name} is the only replica, and all there is lies on its disk: let others join"
-            " it first, by fusee cluster grow"
+            f"{old.name} is the only replica and holds the only copy of the data: first add"
+            " replicas with fusee cluster grow"
         )
     if old.does_its_part and not is_sure:
         raise CannotJoin(
-            f"{old.name} answers and does its part. To replace it all the same: --yes. It must not"
-            " be started again on its old directory then"
+            f"{old.name} answers and is an active member. To replace it anyway, add --yes, and"
+            " never start it on its old directory again"
         )
     check_new(view, new, range(old.slot, old.slot + 1))
     check_apart([new if one.slot == old.slot else one for one in view.replicas])
@@ -41,13 +42,13 @@ def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: b
 def check_again(
     now: GroupView, old: ReplicaView, new: StatusReply, row: Member, *, is_sure: bool
 ) -> None:
-    """Check that a later look still allows to put `row` in for `old`. Raises `CannotJoin`."""
+    """Check against a later poll that `row` may still replace `old`. Raises `CannotJoin`."""
     there = now.replicas[old.slot]
     if there.incarnation == row.incarnation:
         return
     if there.incarnation != old.incarnation:
         raise CannotJoin(
-            f"{old.name} was replaced meanwhile, by {there.name} at {there.address}. End the one"
-            f" at {row.address}; see: fusee cluster status"
+            f"{old.name} was replaced meanwhile, by {there.name} at {there.address}. Stop the"
+            f" replica at {row.address}; see: fusee cluster status"
         )
     check_old(now, there, new, is_sure=is_sure)

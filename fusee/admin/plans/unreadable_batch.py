@@ -1,7 +1,7 @@
-"""A batch that nobody can read, and of which nobody can prove that it was never acknowledged. Pure.
+"""Describe a batch that no replica can read but that may have been acknowledged. Does no I/O.
 
-The group stops there and asks people (V-14). What they are told: which batch it is, what each
-member says of it, and who has not been heard and may have it.
+A view change stops at such a batch and waits for an operator (V-14). The operator needs to know
+which batch it is, what each member reports about it, and which absent members may still hold it.
 """
 
 from __future__ import annotations
@@ -22,26 +22,26 @@ if TYPE_CHECKING:
 
 
 class CannotDecide(Exception):
-    """Nothing is given up; the text says why, and what to do."""
+    """No batch was dropped. The message says why, and what to do."""
 
 
 class OpenBatch(msgspec.Struct, frozen=True):
-    """Where the log of the next view is open."""
+    """The unreadable batch that blocks the next view."""
 
     op: int
     hash: bytes
     last_op: int
-    """Of the longest log among those that answer, doubts included: all between goes with it."""
+    """The last op that a responding replica may hold. All ops up to it are dropped too."""
     said: tuple[tuple[str, str], ...]
-    """Name and word of each member that has reported."""
+    """The name and the report of each member that has reported."""
     silent: tuple[str, ...]
-    """Members that do not answer, and might have it."""
+    """The members that do not answer, and may hold the batch."""
 
 
 def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
-    """Return the batch that a group waits for a word about; None if nobody says so.
+    """Return the batch that awaits an operator's decision, or None if no replica reports one.
 
-    Raises `CannotDecide` while a member answers that has not said yet what it has.
+    Raises `CannotDecide` if a member answers but has not yet reported whether it holds the batch.
     """
     if view.primary is not None:
         return None
@@ -56,8 +56,8 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
     for one in view.replicas:
         if one.is_reachable and one.status not in NO_PART and one.slot not in said:
             raise CannotDecide(
-                f"{one.name} answers, and has not said yet whether it has op {found.op:,}. It is in"
-                f" status {one.status}: look again in a moment"
+                f"{one.name} answers, but has not yet reported whether it has op {found.op:,}. It"
+                f" is in status {one.status}: try again in a moment"
             )
     return OpenBatch(
         found.op,
@@ -69,30 +69,30 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
 
 
 def question_of(view: GroupView, found: OpenBatch) -> GiveUp:
-    """Return what every member that answers is told."""
+    """Return the request that tells a member to drop the batch."""
     return GiveUp(view.group_id, found.op, found.hash)
 
 
 class DecisionOutcome(msgspec.Struct, frozen=True):
-    """What is known of the batch once somebody leads."""
+    """What is known about the batch once the group has a primary."""
 
     is_dropped: bool
-    """False where that is not known: who came back may have had it."""
+    """False if that is unknown, because a member that came back may have held the batch."""
     back: tuple[str, ...]
-    """Members that were silent, and have been heard since."""
+    """The members that were absent and have since been heard from."""
     away: tuple[str, ...]
-    """Members that were silent, and do not follow the new log."""
+    """The members that were absent and do not follow the new primary."""
 
 
 def outcome_of(found: OpenBatch, now: GroupView, since_ms: float) -> DecisionOutcome:
-    """Return what a look with a primary says of a batch that was open `since_ms` ago.
+    """Work out what became of a batch that blocked the group `since_ms` ago.
 
-    A log that reaches the op proves nothing: the new view may have ordered another batch there.
+    A log that reaches the op proves nothing: the new view may have put another batch there.
     """
     assert now.primary is not None
     silent = [one for one in now.replicas if one.name in found.silent]
     back = tuple(one.name for one in silent if _was_heard(one, since_ms))
-    # A primary leads once all that it inherited is committed.
+    # A primary reports itself as leading only after all inherited batches are committed.
     is_shorter = (now.commit_op or 0) < found.op
     away = tuple(one.name for one in silent if not one.does_its_part)
     return DecisionOutcome(is_shorter or not back, back, away)

@@ -1,4 +1,4 @@
-"""Which format level a group can commit, or why it cannot (K-4). Pure."""
+"""Determine which format level a group can commit, and what prevents it (K-4). Does no I/O."""
 
 from __future__ import annotations
 

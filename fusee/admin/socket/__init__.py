@@ -1,2 +1,1 @@
-"""The admin socket, `owner.sock`, through which commands reach the engine that has a directory
-open."""
+"""The admin socket, `owner.sock`, through which commands reach a directory's running engine."""

@@ -1,11 +1,11 @@
-"""`owner.sock`: where the process that owns a directory listens.
+"""Bind and locate `owner.sock`, where the process that owns a directory listens.
 
-A UNIX address takes 108 bytes of path (104 on macOS), and directories lie deeper than that. On
-Linux the way leads through /proc/self/fd, which is short for any directory; elsewhere a path
-that is too long is an error that says so.
+The path of a UNIX socket is limited to 108 bytes (104 on macOS), and directory paths can be longer.
+On Linux the socket is addressed through /proc/self/fd, which is always short. Elsewhere a path that
+is too long raises an error.
 
-Only the holder of the directory's lock binds here. So a socket that is there already belongs
-to a process that is gone, and is replaced.
+Only the holder of the directory's lock binds the socket. An existing socket therefore belongs to a
+dead process, and is replaced.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def bind_owner(dir_fd: int, directory: Path) -> socket.socket:
     try:
         listener.setblocking(False)
         listener.bind(_address(dir_fd, directory))
-        # Nobody can connect before listen, so there is no moment with wider permissions.
+        # No client can connect before `listen`, so the wider default permissions never apply.
         os.chmod(SOCKET_FILE, 0o600, dir_fd=dir_fd)
         listener.listen(_BACKLOG)
     except BaseException:
@@ -47,13 +47,13 @@ def unbind_owner(dir_fd: int) -> None:
     try:
         os.unlink(SOCKET_FILE, dir_fd=dir_fd)
     except OSError:
-        # Somebody removed it, or the directory: it is gone either way.
+        # The socket or its directory is already gone.
         return
 
 
 @contextmanager
 def owner_address(directory: Path) -> Generator[str, None, None]:
-    """Give the address to connect to. Raises OSError when there is no such directory."""
+    """Yield the address to connect to. Raises `OSError` if the directory does not exist."""
     dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         yield _address(dir_fd, directory)
@@ -74,6 +74,6 @@ def _remove_stale(dir_fd: int, directory: Path) -> None:
         return
     if not stat.S_ISSOCK(found.st_mode):
         raise FileExistsError(
-            errno.EEXIST, "there is a file of this name that is no socket", str(directory)
+            errno.EEXIST, "a file with this name exists and is not a socket", str(directory)
         )
     os.unlink(SOCKET_FILE, dir_fd=dir_fd)

@@ -1,4 +1,4 @@
-"""Asking the owner of a directory, from another process. Blocking: a command asks one thing."""
+"""A blocking client for the admin socket of another process."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ _CONNECT_AGAIN_S = 0.01
 
 
 class NoOwner(Exception):
-    """Nobody listens in this directory."""
+    """No process is listening on the directory's admin socket."""
 
 
 class OwnerLost(Exception):
-    """There was an owner, but no answer. `was_sent`: it may have done what was asked."""
+    """The owner did not answer. If `was_sent` is true, it may have executed the request."""
 
     def __init__(self, message: str, *, was_sent: bool) -> None:
         super().__init__(message)
@@ -41,7 +41,7 @@ class OwnerClient:
 
     @classmethod
     def connect(cls, directory: Path, timeout_s: float) -> OwnerClient:
-        """Connect. Raises `NoOwner`, `OwnerLost` when it does not take us, other OSErrors."""
+        """Connect to the owner. Raises `NoOwner`, `OwnerLost` if it is too busy, or `OSError`."""
         deadline = time.monotonic() + timeout_s
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
@@ -49,7 +49,7 @@ class OwnerClient:
                 _connect(connection, address, deadline)
         except (FileNotFoundError, ConnectionRefusedError):
             connection.close()
-            raise NoOwner(f"nobody listens at {directory / SOCKET_FILE}") from None
+            raise NoOwner(f"no process listens at {directory / SOCKET_FILE}") from None
         except BaseException:
             connection.close()
             raise
@@ -65,13 +65,16 @@ class OwnerClient:
             was_sent = True
             return decode_answer(self._receive(deadline))
         except TimeoutError:
-            text = f"the owner did not answer within {self._timeout_s:g} s"
+            text = f"the engine did not answer within {self._timeout_s:g} s"
             raise OwnerLost(text, was_sent=was_sent) from None
         except BadFrame as bad:
-            text = f"the owner's answer is not understood ({bad}); is it another version?"
+            text = (
+                f"cannot decode the engine's answer ({bad}); use the Fusee release that the engine"
+                " runs"
+            )
             raise OwnerLost(text, was_sent=was_sent) from None
         except OSError as error:
-            text = f"the connection to the owner broke ({error.strerror or error})"
+            text = f"the connection to the engine broke ({error.strerror or error})"
             raise OwnerLost(text, was_sent=was_sent) from None
 
     def _receive(self, deadline: float) -> bytearray:
@@ -80,8 +83,9 @@ class OwnerClient:
             while (frame := decoder.take()) is None:
                 self._connection.settimeout(max(deadline - time.monotonic(), 0.001))
                 data = self._connection.recv(_READ_BYTES)
-                if not data:  # Also within a frame: who dies there is no other version.
-                    raise ConnectionResetError("it ended without an answer")
+                # Even in mid-frame, this means a dead owner rather than another release.
+                if not data:
+                    raise ConnectionResetError("it closed without an answer")
                 decoder.feed(data)
             body += frame.body
             if len(body) > ADMIN_ANSWER_BYTES_MAX:
@@ -108,7 +112,7 @@ class OwnerClient:
 
 
 def _connect(connection: socket.socket, address: str, deadline: float) -> None:
-    """Connect, waiting while the owner has as many callers as it takes."""
+    """Connect, and retry while the owner's backlog is full."""
     while True:
         connection.settimeout(max(deadline - time.monotonic(), 0.001))
         try:
@@ -116,7 +120,10 @@ def _connect(connection: socket.socket, address: str, deadline: float) -> None:
         except (BlockingIOError, TimeoutError):
             # On UNIX sockets a full backlog is an error at once, whatever the timeout.
             if time.monotonic() >= deadline:
-                text = "the owner takes no connection: it is busy, or its loop stands still"
+                text = (
+                    "the engine does not accept the connection: it is busy, or its event loop is"
+                    " blocked"
+                )
                 raise OwnerLost(text, was_sent=False) from None
             time.sleep(_CONNECT_AGAIN_S)
         else:

@@ -1,11 +1,11 @@
-"""The admin socket: operators' questions, answered on the application's own loop.
+"""The server of the admin socket, which runs on the application's event loop.
 
-Whatever connects, the engine goes on: at most 16 connections are open (the kernel keeps the
-others waiting), each has one request in flight, reads and writes have deadlines, and bytes
-that are no request are refused by name, counted, logged once, and end their connection.
+No client can disturb the engine. At most 16 connections are open, and the kernel queues the rest.
+Each has one request in flight, and reads and writes have deadlines. Invalid bytes are refused with
+a reason, counted and logged once, and their connection is closed.
 
-Closing is in two parts, because the directory must be free of us when its lock is released:
-`shut` removes the name at once, `close` then waits for the connections, bounded.
+Shutdown has two steps, because the socket must be gone before the directory's lock is released.
+`shut` removes the socket at once, and `close` then waits a bounded time for open connections.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee.admin")
 IDLE_S = 30.0
-"""How long a connection may take to send a request, or to take a part of an answer."""
+"""How long a client may take to send a request, or to read one part of an answer."""
 CLOSE_S = 0.5
-"""How long closing waits for answers that are on their way."""
+"""How long `close` waits for answers in progress."""
 _ACCEPT_AGAIN_S = 0.5
 _READ_BYTES = 64 * 1024
 
@@ -51,7 +51,7 @@ _servers: set[AdminServer] = set()
 
 
 class AdminServer:
-    """Serves one engine on `owner.sock` in its directory. Lives on the engine's loop."""
+    """Serves one engine on `owner.sock` in its directory. Use it only on the engine's loop."""
 
     def __init__(self, directory: Path, target: AdminTarget, *, idle_s: float = IDLE_S) -> None:
         self.refused = RefusalCounter()
@@ -68,7 +68,7 @@ class AdminServer:
         self._is_accepting = False
 
     def open(self) -> None:
-        """Begin to listen. Raises OSError, and nothing is held then."""
+        """Start listening. Raises `OSError`, and then holds no resources."""
         dir_fd = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
             self._listener = bind_owner(dir_fd, self._directory)
@@ -80,7 +80,7 @@ class AdminServer:
         self._accept_when_there_is_room()
 
     def shut(self) -> None:
-        """Remove the name, so that nobody finds us any more. Idempotent, does not wait."""
+        """Remove the socket and stop accepting connections. Idempotent; does not block."""
         self._closing = True
         _servers.discard(self)
         if self._dir_fd >= 0:
@@ -93,7 +93,7 @@ class AdminServer:
             self._listener = None
 
     async def close(self) -> None:
-        """End all connections; answers on their way get a moment. Idempotent."""
+        """Close all connections, after a short wait for answers in progress. Idempotent."""
         self.shut()
         try:
             for task in self._calls.keys() - self._answering:
@@ -107,12 +107,12 @@ class AdminServer:
             await asyncio.wait(set(self._calls))
 
     def drop_in_child(self) -> None:
-        """Close a forked child's copies: in it they would outlive the owner."""
+        """Close a forked child's copies of the descriptors, which would outlive the owner."""
         for held in (self._listener, *self._calls.values()):
             if held is not None:
                 # uvloop postpones `close()` for as long as the socket has a reader.
                 os.close(held.detach())
-        # Not through the loop: it shares its selector with the parent.
+        # Bypass the loop, because it shares its selector with the parent.
         self._listener = None
         self._calls.clear()
         os.close(self._dir_fd)
@@ -121,7 +121,7 @@ class AdminServer:
     # ------------------------------------------------------------ connections
 
     def _accept_when_there_is_room(self) -> None:
-        """Look for connections unless there are as many as we take: the kernel keeps the rest."""
+        """Accept connections unless the limit is reached. The kernel queues the rest."""
         listener = self._listener
         has_room = len(self._calls) < ADMIN_CONNECTIONS_MAX
         if listener is not None and has_room and not self._is_accepting:
@@ -139,7 +139,7 @@ class AdminServer:
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):
             return
         except OSError as error:
-            # No descriptors left: looking again at once would only spin.
+            # Probably out of descriptors. Retrying at once would only spin.
             LOGGER.warning("%s: accept failed: %s", SOCKET_FILE, error.strerror)
             self._pause_accepting(listener)
             self._loop.call_later(_ACCEPT_AGAIN_S, self._accept_when_there_is_room)
@@ -152,7 +152,7 @@ class AdminServer:
             self._pause_accepting(listener)
 
     def _served(self, task: asyncio.Task[None]) -> None:
-        # Here and not in the task, which may have been cancelled before its first line.
+        # Clean up here, because the task may be cancelled before it starts.
         connection = self._calls.pop(task, None)
         if connection is not None:
             connection.close()
@@ -180,7 +180,7 @@ class AdminServer:
             with suppress(OSError):
                 await self._send(connection, Refused(RefusalKind.BAD_FRAME, str(bad)))
         except OSError:
-            # Gone, or silent for too long: there is nobody to tell.
+            # The client has disconnected or timed out.
             return
 
     async def _receive(self, connection: socket.socket, decoder: FrameDecoder) -> Request | None:

@@ -1,4 +1,4 @@
-"""Who could lead next, and what can be lost: questions to a view of a group. Pure."""
+"""Determine which replicas could become primary, and which can be spared. Does no I/O."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Candidate(msgspec.Struct, frozen=True):
-    """A replica that might lead. `why_not` is empty for one that can."""
+    """A possible successor of the primary. `why_not` is empty if it is eligible."""
 
     replica: ReplicaView
     text: str
@@ -23,7 +23,7 @@ class Candidate(msgspec.Struct, frozen=True):
 
     @property
     def is_eligible(self) -> bool:
-        """Whether the lead may be handed to it."""
+        """Whether the primary may hand over to it."""
         return not self.why_not
 
 
@@ -57,31 +57,31 @@ def _candidate(replica: ReplicaView) -> Candidate:
 
 
 class Loss(msgspec.Struct, frozen=True):
-    """Whether a group goes on without one replica, and why."""
+    """Whether a group keeps its quorum without one replica, with an explanation."""
 
     is_bearable: bool
     text: str
     leads: bool
-    """It is the primary: hand the lead over first."""
+    """The replica is the primary, so it should hand over first."""
 
 
 def loss_of(view: GroupView, name: str) -> Loss | None:
-    """Return what the loss of a replica means now; None if there is none of this name."""
+    """Return the effect of losing a replica now, or None if no member has this name."""
     lost = view.named(name)
     if lost is None:
         return None
     if view.primary is None:
         return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
     there = [one for one in view.replicas if one.keeps_up and one is not lost]
-    # AD-7: whoever was told that it may be stopped is perhaps about to be.
+    # A drained replica may be stopped at any moment, so it does not count (AD-7).
     staying = [one for one in there if one.can_go_on and "drained" not in one.flags]
     left = together(staying)
     leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]
     apart = [f"{one.name} is not connected to {left[0].name}" for one in staying if one not in left]
     repairing = [f"{one.name} is repairing its log" for one in there if not one.can_go_on]
-    names = ", ".join(one.name for one in left) or "nobody"
+    names = ", ".join(one.name for one in left) or "none"
     who = "; ".join([names, *leaving, *repairing, *apart])
-    said = f"{len(left)} of {len(view.replicas)} would go on ({who})"
+    said = f"{len(left)} of {len(view.replicas)} would remain ({who})"
     if len(left) < view.quorum:
         return Loss(
             False, f"{said}, and {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY

@@ -1,7 +1,7 @@
-"""Who is connected to whom, and which members would go on together. Pure.
+"""Determine which members are connected, and which could form a quorum. Does no I/O.
 
-Backups need each other only once their primary is gone: until then nothing else shows a wall
-between them (AD-9).
+Backups need each other only after their primary fails. Until then, nothing else would reveal a
+network partition between them (AD-9).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def with_links(
     replicas: Sequence[ReplicaView], by_slot: Mapping[int, Reply]
 ) -> tuple[ReplicaView, ...]:
-    """Return the members, each backup with whom it misses of those that do their part."""
+    """Return the members, with each backup's `unconnected` field filled in."""
     names = {one.slot: one.name for one in replicas if one.does_its_part}
 
     def missed_by(slot: int) -> tuple[str, ...]:
@@ -37,7 +37,7 @@ def with_links(
 
 
 def together(replicas: Sequence[ReplicaView]) -> list[ReplicaView]:
-    """Return the most of them that one could lead, that one first."""
+    """Return the largest set of replicas that one of them can reach, with that one first."""
     led = [
         [one, *(other for other in replicas if other is not one and _are_linked(one, other))]
         for one in replicas
@@ -50,7 +50,7 @@ def _are_linked(one: ReplicaView, other: ReplicaView) -> bool:
 
 
 def spare_of(replicas: Sequence[ReplicaView], quorum: int) -> int:
-    """Return how many members can be lost, whichever they are."""
+    """Return how many members the group can lose, whichever they are."""
     there = [one for one in replicas if one.can_go_on]
     return sum(
         all(len(together(left)) >= quorum for left in combinations(there, count))

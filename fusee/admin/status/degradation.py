@@ -1,4 +1,4 @@
-"""Why one member makes its group degraded; of several reasons, the gravest. Pure."""
+"""Find the most serious reason why a member makes its group degraded. Does no I/O."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 
 
 def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
-    """Return what is wrong with a member, None for nothing."""
+    """Return what is wrong with a member, or None if it is healthy."""
     name = replica.name
     if replica.status == ReplicaCondition.BLANK:
         what = "has not joined yet" if RESERVED in replica.flags else "has lost its directory"
         return Reason(ReasonCode.REPLICA_BLANK, f"{name} {what}", name)
     if replica.trouble == SET_BACK:
-        text = f"{name} was set back to an older copy of its directory"
+        text = f"{name} was rolled back to an older copy of its directory"
         return Reason(ReasonCode.REPLICA_SET_BACK, text, name)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
@@ -37,10 +37,10 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     if CUT_OFF in replica.flags:
         return Reason(ReasonCode.REPLICA_CUT_OFF, f"{name} cut off from the primary", name)
     if leader is not None and replica.role is ReplicaRole.NONE:
-        text = f"{name} in view {replica.view}, which is not that of the primary"
+        text = f"{name} in view {replica.view}, which is not the primary's view"
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
     if "disputed" in replica.flags:
-        return Reason(ReasonCode.STORES_DIFFER, f"{name} sees run stores differ", name)
+        return Reason(ReasonCode.STORES_DIFFER, f"{name} reports that the run stores differ", name)
     if "repairing" in replica.flags:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:

@@ -1,9 +1,10 @@
-"""From the answers of replicas to the state of their group. Pure.
+"""Derive the state of a group from the replies of its replicas. Does no I/O.
 
-    who answered ─> which group, and its newest table ─> who leads ─> each member ─> the verdict
+The steps are: select the group and its newest member table, find the primary, describe each member,
+and collect the reasons why the group is not healthy.
 
-A claim to lead counts only while a quorum of answers is normal in its view, and of two such
-claims the later view does (AD-1). Who is a member is said by the newest table (AD-3).
+A replica counts as the primary only if a quorum reports status normal in its view. Of two such
+replicas, the one with the later view counts (AD-1). The newest table defines the members (AD-3).
 """
 
 from __future__ import annotations
@@ -43,17 +44,17 @@ if TYPE_CHECKING:
 
 
 class _Answers(msgspec.Struct, frozen=True):
-    """The answers, sorted by what they are to the group that is looked at."""
+    """The poll results, separated into members of the group and everything else."""
 
     epoch: int
     members: tuple[Member, ...]
-    """The latest table that anybody knows, if only one whom it has replaced."""
+    """The newest table that any reply contains, even the reply of a replaced replica."""
     newest: Reply
-    """The member that has come furthest."""
+    """The member with the highest epoch and view."""
     by_slot: dict[int, Reply]
     """Members that answered."""
     others: tuple[Asked, ...]
-    """Whatever else was asked."""
+    """The results from all other addresses."""
 
     @property
     def quorum(self) -> int:
@@ -64,13 +65,13 @@ class _Answers(msgspec.Struct, frozen=True):
         return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.standing, view))
 
     def silence_ms(self, slot: int) -> int | None:
-        """Return how long ago a member was heard by those that answered."""
+        """Return how long ago any responding member last heard from the member in `slot`."""
         peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
         ages_ms = [peer.heard_ms for peer in peers if peer.slot == slot]
         return min((age for age in ages_ms if age is not None), default=None)
 
     def fault_of(self, slot: int) -> str:
-        """Return why a member speaks no more, as it has told one of those that answered."""
+        """Return why a member has barred itself, as it reported to any responding member."""
         peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
         return next((peer.fault for peer in peers if peer.slot == slot and peer.fault), "")
 
@@ -78,9 +79,10 @@ class _Answers(msgspec.Struct, frozen=True):
 def judge(
     asked: Sequence[Asked], earlier: Iterable[Reply] = (), group_id: bytes = b""
 ) -> GroupView | None:
-    """Return the group that is meant, else that of most answers; None if nobody answered.
+    """Return the state of the group `group_id`, or by default of the most common group.
 
-    `earlier` are answers of earlier looks: they say only what was last known of the silent.
+    Return None if no replica answered. `earlier` holds replies from earlier polls, which supply the
+    last known values of the replicas that do not answer now.
     """
     if not any(isinstance(one, Reply) for one in asked):
         return None
@@ -131,17 +133,17 @@ def _state(leader: Reply | None, reasons: Sequence[Reason]) -> State:
     return State.DEGRADED if reasons else State.HEALTHY
 
 
-# ---------------------------------------------------------------- who is who
+# ---------------------------------------------------------------- members and primary
 
 
 def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
-    """Find who of the group answered; None if nobody did."""
+    """Separate the members' replies from the rest. Return None if no member answered."""
     meant = group_id or group_of(asked, sorted(one.address for one in asked))
     founded = [one for one in asked if isinstance(one, Reply) and one.standing.members]
     ours = [one for one in founded if one.standing.group_id == meant]
     if not ours:
         return None
-    # Who is no member of the newest table cannot speak for the group.
+    # Only members of the newest table speak for the group.
     latest = max((one.standing for one in ours), key=lambda standing: standing.epoch)
     slots = {member.incarnation: member.slot for member in latest.members}
     members = [one for one in ours if one.standing.incarnation in slots]
@@ -163,7 +165,7 @@ def _is_normal_in(standing: StatusReply, view: int) -> bool:
 
 
 def _claims(answers: _Answers) -> list[Reply]:
-    """Return who leads: one, none, or against all rules two of one view."""
+    """Return the valid claims to be primary: one, none, or two if an invariant is broken."""
     claims = [
         one
         for one in answers.by_slot.values()
@@ -181,13 +183,13 @@ def _leader_of(standing: StatusReply) -> PrimaryInfo:
 
 
 def _confirmed_op(leader: StatusReply, quorum: int) -> int:
-    """Return how far a quorum has acknowledged the log to this primary, in its own view (N-2)."""
+    """Return the last op that a quorum has acknowledged to this primary in its view (N-2)."""
     acked = [OpNumber(peer.durable_op or 0) for peer in leader.peers]
     return quorum_op([OpNumber(leader.durable_op), *acked], quorum)
 
 
 def _last_primary(answers: _Answers) -> PrimaryInfo | None:
-    """Return who led the last view that any of them was normal in."""
+    """Return the primary of the last view in which any responding member was normal."""
     view = max(one.standing.log_view for one in answers.by_slot.values())
     member = answers.members[view % len(answers.members)]
     is_silent = member.slot not in answers.by_slot
@@ -196,7 +198,7 @@ def _last_primary(answers: _Answers) -> PrimaryInfo | None:
 
 
 def _strays(answers: _Answers) -> tuple[ForeignReplica, ...]:
-    """Return who was asked and is no member's business; they do not count."""
+    """Return the polled addresses that belong to neither a member nor a learner."""
     table = {member.address for member in answers.members}
     return tuple(
         ForeignReplica(
@@ -216,7 +218,7 @@ def _stranger(standing: StatusReply, answers: _Answers) -> str:
         return f"{standing.name} is blank: it belongs to no group"
     if standing.group_id != answers.newest.standing.group_id:
         return f"{standing.name} belongs to group {standing.group_id.hex()[:8]}"
-    return f"this directory of {standing.name} was replaced: end it once the group has a primary"
+    return f"this directory of {standing.name} was replaced: stop it once the group has a primary"
 
 
 # ---------------------------------------------------------------- each member
@@ -254,7 +256,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
 
 
 def _repaired_ago_ms(standing: StatusReply) -> int | None:
-    """By the replica's own clock, then and now."""
+    """Return the time since the last repair, by the replica's own clock."""
     if not standing.repaired:
         return None
     return max(0, standing.at_us - standing.repaired_at_us) // 1000
@@ -267,7 +269,7 @@ def _peer(leader: StatusReply, slot: int) -> PeerReport | None:
 def _silent(
     member: Member, answers: _Answers, leader: Reply | None, before: Reply | None
 ) -> ReplicaView:
-    """Say of a member that did not answer why, and what was known last."""
+    """Describe a member that did not answer: the cause, and its last known state."""
     found = ReplicaView(
         member.slot, member.name, member.address, member.incarnation, ReplicaRole.UNKNOWN
     )
@@ -290,7 +292,7 @@ def _silent(
     elif there is not None:
         found = replace(found, trouble=there.trouble, text=there.text)
     else:
-        found = replace(found, trouble="not_asked", text=f"{member.address} was not asked in time")
+        found = replace(found, trouble="not_asked", text=f"{member.address} was not polled in time")
     return replace(found, last_known=_last_known(member, answers, leader, before))
 
 
@@ -319,7 +321,7 @@ def _last_known(
 def _why_nobody_leads(answers: _Answers, claims: Sequence[Reply]) -> Reason:
     if claims:
         who = " and ".join(sorted(claim.standing.name for claim in claims))
-        text = f"{who} lead view {claims[0].standing.view} at once, which must never be"
+        text = f"{who} are both primary in view {claims[0].standing.view}, which must never happen"
         return Reason(ReasonCode.TWO_PRIMARIES, text)
     count, size, quorum = len(answers.by_slot), len(answers.members), answers.quorum
     said = f"{count} of {size} {'answers' if count == 1 else 'answer'}"
@@ -327,13 +329,18 @@ def _why_nobody_leads(answers: _Answers, claims: Sequence[Reply]) -> Reason:
         return Reason(ReasonCode.NO_QUORUM, f"no quorum ({said}, {quorum} needed)")
     for one in answers.by_slot.values():
         if one.standing.undecided is not None:
-            text = f"no primary, for op {one.standing.undecided.op:,} can be read by none of them"
+            text = f"no primary, because no replica can read op {one.standing.undecided.op:,}"
             return Reason(ReasonCode.UNDECIDED, text)
-    return Reason(ReasonCode.NO_PRIMARY, f"no primary ({said}, and none leads a quorum of them)")
+    return Reason(
+        ReasonCode.NO_PRIMARY, f"no primary ({said}, but no replica has a quorum in its view)"
+    )
 
 
 def _not_founded(asked: Sequence[Asked]) -> GroupView:
-    """Return what there is of a group without a table. A lone engine's id is not the group's."""
+    """Describe replicas that have no member table yet.
+
+    The ID in a standalone engine's directory is not the new group's ID.
+    """
     heard = [one for one in asked if isinstance(one, Reply)]
     first = heard[0].standing
     replicas = tuple(

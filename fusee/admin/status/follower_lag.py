@@ -1,7 +1,7 @@
-"""How well a replica follows that is normal in the view of its primary. Pure.
+"""Determine how well a backup keeps up with its primary. Does no I/O.
 
-Its own word says little: one member leaves no view alone (V-1), so it stays normal however long it
-hears nobody. The primary's word counts (AD-4, AD-9).
+The backup's own status says little. One member cannot leave a view alone (V-1), so an isolated
+backup stays in status normal indefinitely. The primary's report is used instead (AD-4, AD-9).
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ CUT_OFF_MS = 2_000
 
 
 def as_backup(replica: ReplicaView, peer: PeerReport, head_op: int) -> ReplicaView:
-    """Return a replica with what the primary says of it, whose log ends at `head_op`."""
+    """Add the primary's report `peer` to a backup. `head_op` is the end of the primary's log."""
     lag_ops = _lag_ops(peer, head_op, replica.durable_op or 0)
-    # Who has everything waits for nothing.
+    # A backup that holds every batch has no lag.
     lag_bytes, lag_ms = (peer.lag_bytes, peer.lag_ms) if lag_ops else (0, 0)
     found = replace(
         replica, clock_ms=peer.clock_ms, lag_ops=lag_ops, lag_bytes=lag_bytes, lag_ms=lag_ms
     )
     if peer.echo_ms is not None and is_cut_off(peer.echo_ms):
         text = (
-            f"the primary has had no answer from it for {peer.echo_ms // 1000:,} s: look at the"
-            " network between them, and at the logs of both"
+            f"the primary has had no answer from it for {peer.echo_ms // 1000:,} s: check the"
+            " network between them, and the logs of both"
         )
         return replace(found, flags=(*found.flags, CUT_OFF), text=text)
     flags = (*found.flags, BEHIND) if is_behind(lag_ops, lag_ms) else found.flags
@@ -41,17 +41,20 @@ def as_backup(replica: ReplicaView, peer: PeerReport, head_op: int) -> ReplicaVi
 
 
 def is_cut_off(echo_ms: float) -> bool:
-    """Whether the newest heartbeat that a backup has answered is too old for it to be of help."""
+    """Whether the newest heartbeat that a backup has answered is so old that it is cut off."""
     return echo_ms > CUT_OFF_MS
 
 
 def is_behind(lag_ops: int, lag_ms: float | None) -> bool:
-    """Whether commits would wait for it. What the primary no longer has in memory has no age."""
+    """Whether commits would wait for this backup.
+
+    `lag_ms` is None if the oldest missing batch has left the primary's memory.
+    """
     return lag_ops > WINDOW_BATCHES_MAX if lag_ms is None else lag_ms > LAG_MS_MAX
 
 
 def _lag_ops(peer: PeerReport, head_op: int, durable_op: int) -> int:
-    """By the primary's word, and by the backup's as long as the primary has no ack of this view."""
+    """Use the primary's figure, or the backup's until it has acknowledged in this view."""
     if peer.lag_ops is not None:
         return peer.lag_ops
     return max(0, head_op - (durable_op if peer.durable_op is None else peer.durable_op))

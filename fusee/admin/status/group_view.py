@@ -1,6 +1,6 @@
-"""A group as operators see it: what the answers of its replicas amount to.
+"""The types that describe a group to operators.
 
-Everything here is of one look. What is known from before is marked as such, with its age (AD-2).
+A view holds the results of one poll. Older values are kept apart, with their age (AD-2).
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import StatusReply
 
 HAS_LOG = "has_log"
-"""Flag of a blank replica whose directory has the log of an engine that ran alone."""
+"""The flag of a blank replica whose directory holds a standalone engine's log."""
 RESERVED = "reserved"
-"""Flag of a blank replica that the table names: an init was cut off before it came to it."""
+"""The flag of a blank replica that is in the member table, because an init was interrupted."""
 CUT_OFF = "cut_off"
-"""Flag of a replica that is in the view of the primary, and does not answer its heartbeats."""
+"""The flag of a replica that is in the primary's view but does not answer its heartbeats."""
 BEHIND = "behind"
-"""Flag of a backup whose disk is so far behind that commits would wait for it."""
+"""The flag of a backup whose disk is so far behind that commits would wait for it."""
 
 
 def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
-    """Return the flags that a replica knows of itself, and whether each holds."""
+    """Return the flags that a replica reports about itself, and whether each is set."""
     return {
         "abdicated": replica.is_abdicated,
         "repairing": replica.is_repairing,
@@ -40,14 +40,14 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
 
 
 class State(StrEnum):
-    """Whether a group does its work. There are no other words for it."""
+    """The overall state of a group."""
 
     HEALTHY = "healthy"
-    """Every replica is there and does its part."""
+    """Every replica answers and is the primary or a working backup."""
     DEGRADED = "degraded"
-    """It commits, but something is to be done."""
+    """The group commits, but needs an operator's attention."""
     UNAVAILABLE = "unavailable"
-    """Nothing commits, as far as can be told."""
+    """As far as the poll shows, the group cannot commit."""
 
 
 class ReasonCode(StrEnum):
@@ -55,37 +55,37 @@ class ReasonCode(StrEnum):
 
     REPLICA_UNREACHABLE = "replica_unreachable"
     REPLICA_BLANK = "replica_blank"
-    """Its directory is empty: the one that was a member is lost, or an init was cut off."""
+    """The replica's directory is empty: its data was lost, or an init was interrupted."""
     REPLICA_SET_BACK = "replica_set_back"
-    """Its directory is an older copy of what the member had: it must be replaced."""
+    """The replica's directory was restored from an older copy, so it must be replaced."""
     REPLICA_NOT_NORMAL = "replica_not_normal"
     REPLICA_REPAIRING = "replica_repairing"
     REPLICA_IN_OTHER_VIEW = "replica_in_other_view"
-    """It is normal, in a view that is over, or has only begun."""
+    """The replica is normal, but in an earlier or later view than the primary."""
     REPLICA_CUT_OFF = "replica_cut_off"
-    """It does not hear the primary, or is not heard by it."""
+    """Messages between the replica and the primary are lost in at least one direction."""
     REPLICA_UNCONNECTED = "replica_unconnected"
-    """It follows the primary, and has no connection to another member that does its part."""
+    """The replica follows the primary, but has no connection to another active member."""
     REPLICA_BEHIND = "replica_behind"
-    """It catches up, or its disk hangs."""
+    """The replica is catching up, or its disk is stalled."""
     STORES_DIFFER = "stores_differ"
-    """It has seen run stores differ, and no quorum says yet which is right."""
+    """The replica has seen run stores differ, and no quorum has confirmed one of them yet."""
     DISK_FULL = "disk_full"
-    """It has no room for new work; whoever leads on such a disk refuses starts."""
+    """The replica's disk is nearly full. A primary in this state refuses starts."""
     STORE_STUCK = "store_stuck"
-    """Its run store cannot be written; whoever leads with such a one lets new work wait."""
+    """The replica's run store cannot be written. A primary in this state delays new work."""
     CLOCK_APART = "clock_apart"
-    """Its wall clock says something else than those of the others."""
+    """The replica's wall clock differs from those of the other members."""
     RUNS_HELD = "runs_held"
-    """Some runs cannot go on without an operator. This says nothing about the quorum."""
+    """Some runs cannot continue without an operator. This says nothing about the quorum."""
     NOT_INITIALISED = "not_initialised"
     NO_QUORUM = "no_quorum"
     NO_PRIMARY = "no_primary"
-    """A quorum answers, and none of them leads it."""
+    """A quorum answers, but has not elected a primary."""
     UNDECIDED = "undecided"
-    """A batch can be read by none of them, and it was perhaps acknowledged."""
+    """No replica can read a batch that may have been acknowledged."""
     TWO_PRIMARIES = "two_primaries"
-    """An invariant is broken: two replicas lead one view."""
+    """An invariant is broken: one view has two primaries."""
 
 
 NO_PART = (
@@ -94,11 +94,11 @@ NO_PART = (
     ReplicaCondition.BARRED,
     ReplicaCondition.STOPPED,
 )
-"""Who is in one of these answers, and does not help to make a quorum."""
+"""A replica in one of these conditions answers, but does not count towards a quorum."""
 
 
 class Reason(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One thing that is not as it should be."""
+    """One reason why a group is not healthy."""
 
     code: ReasonCode
     text: str
@@ -106,22 +106,22 @@ class Reason(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 SET_BACK = "set_back"
-"""The trouble of such a replica."""
+"""The value of `ReplicaView.trouble` for a replica that was restored from an older copy."""
 
 
 class ReplicaRole(StrEnum):
-    """What a replica is in its group now."""
+    """A replica's current role in its group."""
 
     PRIMARY = "primary"
     BACKUP = "backup"
     NONE = "none"
-    """It answers, and is neither."""
+    """The replica answers, but is neither the primary nor a working backup."""
     UNKNOWN = "unknown"
-    """It does not answer."""
+    """The replica does not answer."""
 
 
 class LastKnown(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What was true of a replica when it was last heard, by this command or by the others."""
+    """A replica's state when this command or another member last heard from it."""
 
     age_ms: int | None = None
     view: int | None = None
@@ -131,35 +131,35 @@ class LastKnown(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One member of the table. Without `status` it did not answer, and nothing here is of now."""
+    """One member of the group. If `status` is None, it did not answer this poll."""
 
     slot: int
     name: str
     address: str
     incarnation: bytes
-    """Of the directory that is the member; empty while there is no table."""
+    """The identity of the member's directory; empty while there is no member table."""
     role: ReplicaRole
     status: str | None = None
     view: int | None = None
     durable_op: int | None = None
     commit_op: int | None = None
     lag_ops: int | None = None
-    """How far its disk is behind the primary's log, by the primary's word. Never negative."""
+    """How far its disk is behind the primary's log, as the primary reports. Never negative."""
     lag_bytes: int | None = None
     lag_ms: int | None = None
     rtt_us: int | None = None
-    """From this command's question to its answer, the connection included."""
+    """The time that the status request took, including the connection setup."""
     version: str | None = None
     clock_ms: int | None = None
-    """How far its wall clock is ahead of the middle one of the group, by the primary's word."""
+    """How far its wall clock is ahead of the group's median, as the primary reports."""
     repaired: int = 0
-    """So many damaged parts of its log and superblock were made whole since it was started."""
+    """The number of damaged batches and superblock copies repaired since it started."""
     repaired_ago_ms: int | None = None
     flags: tuple[str, ...] = ()
-    """The words behind its status (docs/cli.md), or `has_log`."""
+    """The flags printed after its status (docs/cli.md), or `has_log`."""
     trouble: str | None = None
     text: str = ""
-    """Of the trouble, for people."""
+    """A readable description of the trouble."""
     last_known: LastKnown | None = None
     refused: dict[str, int] = {}
     silence_ms: int | None = None
@@ -168,7 +168,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     readable_level: int | None = None
     """The newest format level that it reads; None unless it has answered as this member."""
     unconnected: tuple[str, ...] = ()
-    """Of a backup: the members that do their part, and to which it has no connection."""
+    """For a backup, the active members to which it has no connection."""
 
     @property
     def is_reachable(self) -> bool:
@@ -177,50 +177,53 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def does_its_part(self) -> bool:
-        """Whether it leads, or follows who does."""
+        """Whether it is the primary or a backup that follows the primary."""
         return self.role in (ReplicaRole.PRIMARY, ReplicaRole.BACKUP)
 
     @property
     def keeps_up(self) -> bool:
-        """Whether the next commit could rest on it (AD-9)."""
+        """Whether it could be part of the next commit's quorum (AD-9)."""
         return self.does_its_part and BEHIND not in self.flags
 
     @property
     def can_go_on(self) -> bool:
-        """Whether it counts when another one is lost, who may have what it is repairing."""
+        """Whether it counts towards a quorum after another member is lost.
+
+        A replica that is repairing its log does not: the lost member may hold the only good copy.
+        """
         return self.keeps_up and "repairing" not in self.flags
 
 
 class PrimaryInfo(msgspec.Struct, frozen=True):
-    """Who leads, or did."""
+    """The current primary, or the last known one."""
 
     replica: str
     slot: int
     view: int
     since_us: int = 0
-    """When its view began; 0 where that is not known."""
+    """When its view began, or 0 if that is unknown."""
     silent_ms: int | None = None
-    """Of a past one: how long nobody has heard of it."""
+    """For a former primary, how long ago any member last heard from it."""
 
 
 class ForeignReplica(msgspec.Struct, frozen=True):
-    """An address that was asked and is no member's. It does not count."""
+    """A polled address that does not belong to a member. It does not affect the group's state."""
 
     address: str
     text: str
 
 
 class Learner(msgspec.Struct, frozen=True):
-    """A replica that is to be a member, and is none yet. It does not count."""
+    """A replica that is joining the group. It does not count towards a quorum yet."""
 
     slot: int
     name: str
     address: str
     status: str
     lag_ops: int | None = None
-    """How much of the log it misses, by the primary's word; None where it has said nothing."""
+    """The number of batches that it lacks, as the primary reports; None without a report."""
     is_awaited: bool = False
-    """The primary takes it in as soon as it has the log: somebody waits for that."""
+    """A command is waiting for it, so the primary adds it as soon as it has caught up."""
 
 
 class RunCounts(msgspec.Struct, frozen=True):
@@ -232,7 +235,7 @@ class RunCounts(msgspec.Struct, frozen=True):
 
 
 class GroupView(msgspec.Struct, frozen=True):
-    """A group at one look."""
+    """The state of a group, derived from one poll."""
 
     cluster: str
     group_id: bytes
@@ -240,25 +243,25 @@ class GroupView(msgspec.Struct, frozen=True):
     reasons: tuple[Reason, ...]
     epoch: int
     quorum: int
-    """So many members make one."""
+    """The number of members that form a quorum."""
     answering: int
     spare: int
-    """So many members more can be lost before nothing commits; 0 while nothing does."""
+    """How many more members can be lost before commits stop; 0 if they have stopped."""
     primary: PrimaryInfo | None
     last_primary: PrimaryInfo | None
-    """Only where there is no primary."""
+    """Set only if there is no primary."""
     confirmed_op: int | None
-    """So far a quorum has acknowledged the log to the primary since its view began."""
+    """The last op that a quorum has acknowledged to the primary in its current view."""
     commit_op: int | None
-    """While there is a primary. Otherwise at least so much is committed."""
+    """The commit position. Without a primary, it is a lower bound."""
     seen_at_us: int
     seen_through: str
-    """A replica whose table of members this is."""
+    """The replica that supplied the member table."""
     replicas: tuple[ReplicaView, ...]
     strays: tuple[ForeignReplica, ...]
     newcomers: tuple[Learner, ...] = ()
     planned: tuple[str, ...] = ()
-    """While there is no group: where its replicas are to be, by the application's code."""
+    """Before the group exists, the replicas' addresses from the application's configuration."""
     format_level: int = INITIAL_LEVEL
     """The format level that the group has committed (K-4)."""
     runs: RunCounts | None = None
@@ -270,5 +273,5 @@ class GroupView(msgspec.Struct, frozen=True):
         return self.epoch > 0
 
     def named(self, name: str) -> ReplicaView | None:
-        """Return the replica of a name."""
+        """Return the member with this name, or None."""
         return next((replica for replica in self.replicas if replica.name == name), None)

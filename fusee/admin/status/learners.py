@@ -1,4 +1,4 @@
-"""Who is to join a group, as its primary and they themselves say. Pure."""
+"""Describe the replicas that are joining a group. Does no I/O."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 def newcomers_of(
     newest: StatusReply, leader: StatusReply | None, others: Sequence[Asked]
 ) -> tuple[Learner, ...]:
-    """Return those that the primary waits for, and those that have been prepared to join.
+    """Return the learners that the primary waits for, and the replicas prepared to join.
 
-    `newest` is of the member that has come furthest, `others` are of whoever is no member.
+    `newest` is the reply of the most advanced member, and `others` are the results of non-members.
     """
     members = {one.incarnation for one in newest.members}
     said = {
@@ -60,7 +60,7 @@ def as_blank(member: ReplicaView, there: StatusReply, epoch: int) -> ReplicaView
 
 
 def is_to_join(standing: StatusReply, group_id: bytes) -> bool:
-    """Whether a replica is kept for a slot of a group, or learns its log already."""
+    """Whether a replica is reserved for a slot of the group, or is already its learner."""
     return standing.group_id == group_id and standing.status in (
         ReplicaCondition.BLANK,
         ReplicaCondition.LEARNER,

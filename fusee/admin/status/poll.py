@@ -1,9 +1,8 @@
-"""Asking replicas over the network: one question to one, or how everybody stands.
+"""Send admin requests to replicas: one request to one replica, or a status poll of the group.
 
-    seeds ──AskStanding──> whoever answers names the other members ──AskStanding──> those too
-
-A replica has a second, everybody together three. Who does not answer is an answer as well: at
-which address, for how long, and what to look at.
+A poll asks the seeds for their status, and then every member that a reply lists. By default each
+replica has one second, and the whole poll three. An address that does not answer yields a `NoReply`
+with the cause.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ A = TypeVar("A", bound=Answer)
 MEMBER_S = 1.0
 """How long one replica may take."""
 _ROUNDS = 3
-"""All together may take as long as so many, one after the other."""
+"""A whole poll may take this many times as long as one replica."""
 _READ_BYTES = 64 * 1024
 _encode_hello = msgspec.msgpack.Encoder().encode
 _decode_welcome: Callable[[Body], AdminWelcome | HandshakeRefusal] = body_decoder(
@@ -56,7 +55,7 @@ _decode_welcome: Callable[[Body], AdminWelcome | HandshakeRefusal] = body_decode
 
 
 class NoAnswer(Exception):
-    """A replica did not answer. `was_sent`: it may have done what was asked."""
+    """A replica did not answer. If `was_sent` is true, it may have executed the request."""
 
     def __init__(self, trouble: PollFailure, text: str, *, was_sent: bool) -> None:
         super().__init__(text)
@@ -76,12 +75,12 @@ async def ask(
         text = f"no answer from {address} within {timeout_s:g} s"
         raise NoAnswer(PollFailure.NO_ANSWER, text, was_sent=call.was_sent) from None
     except BadFrame as bad:
-        text = f"what listens at {address} is no replica that this release understands ({bad})"
+        text = f"the process at {address} is not a replica, or runs an incompatible release ({bad})"
         raise NoAnswer(PollFailure.NOT_UNDERSTOOD, text, was_sent=call.was_sent) from None
     except OSError as error:
         trouble, text = _told(error, address, tls)
         raise NoAnswer(trouble, text, was_sent=call.was_sent) from None
-    except ValueError as error:  # An address that another replica's table has.
+    except ValueError as error:  # A malformed address from another replica's member table.
         raise NoAnswer(PollFailure.NO_ROUTE, str(error), was_sent=False) from None
     finally:
         call.close()
@@ -90,9 +89,9 @@ async def ask(
 async def ask_group(
     seeds: Sequence[str], tls: Tls | None = None, member_s: float = MEMBER_S
 ) -> list[Asked]:
-    """Ask how everybody stands that the seeds know, or that somebody they know knows.
+    """Get the status of the seeds and, transitively, of every replica that a reply lists.
 
-    Return what came of each address, in the order in which it came.
+    Return one result per address, in order of arrival.
     """
     loop = asyncio.get_running_loop()
     deadline = loop.time() + _ROUNDS * member_s
@@ -138,7 +137,7 @@ async def _standing_of(address: str, tls: Tls | None, timeout_s: float) -> Asked
 
 
 class _Call:
-    """One connection to a replica, for one question."""
+    """One connection to a replica, for one request."""
 
     def __init__(self, address: str, tls: Tls | None) -> None:
         self.was_sent = False
@@ -168,7 +167,8 @@ class _Call:
 
     def close(self) -> None:
         if self._writer is not None:
-            self._writer.transport.abort()  # Everything was said; TLS would wait for a goodbye.
+            # The exchange is over; do not wait for TLS to shut down.
+            self._writer.transport.abort()
 
     async def _connect(
         self, name: str, port: int
@@ -183,7 +183,7 @@ class _Call:
                     server_hostname="" if self._tls is not None else None,
                 )
             except (ssl.SSLError, ConnectionResetError):
-                raise  # Somebody is there.
+                raise  # A process is listening here, so do not try other addresses.
             except OSError as error:
                 errors.append(error)
         raise next((one for one in errors if isinstance(one, ConnectionRefusedError)), errors[0])
@@ -200,7 +200,7 @@ class _Call:
     ) -> tuple[WireFrameKind, bytes]:
         while (frame := decoder.take()) is None:
             data = await reader.read(_READ_BYTES)
-            if not data:  # Also within a frame: who dies there is no other release.
+            if not data:  # Even in mid-frame, this means a dead peer rather than another release.
                 raise ConnectionResetError("it hung up without an answer")
             decoder.feed(data)
         if frame.kind not in kinds:
@@ -209,9 +209,9 @@ class _Call:
 
 
 async def _hosts_of(name: str) -> list[str]:
-    """Return the addresses of a name.
+    """Resolve a host name on a daemon thread.
 
-    Not by the loop's own threads: it waits for them when it ends, as long as a name server likes.
+    The loop's default executor will not do: the loop waits for it on exit, however slow DNS is.
     """
     with suppress(ValueError):
         return [str(ip_address(name))]
@@ -230,14 +230,14 @@ async def _hosts_of(name: str) -> list[str]:
 
 
 def _told(error: OSError, address: str, tls: Tls | None) -> tuple[PollFailure, str]:
-    """Say what an error of a connection means for whoever looks after the replica."""
+    """Classify a connection error, and describe it for the operator."""
     match error:
         case ssl.SSLCertVerificationError():
-            what = "that is out of date" if is_out_of_date(error) else "of another authority"
-            text = f"{address} shows a certificate {what}: {error.verify_message}"
+            what = "that is out of date" if is_out_of_date(error) else "from another authority"
+            text = f"{address} presents a certificate {what}: {error.verify_message}"
             return PollFailure.NOT_AUTHORISED, text
         case ssl.SSLError() if "ALERT" in (error.reason or ""):
-            text = f"{address} does not take our certificate: {error.reason}"
+            text = f"{address} rejected our certificate: {error.reason}"
             return PollFailure.NOT_AUTHORISED, text
         case ssl.SSLError():
             return PollFailure.NOT_UNDERSTOOD, f"{address} does not speak TLS ({error.reason})"
@@ -246,7 +246,7 @@ def _told(error: OSError, address: str, tls: Tls | None) -> tuple[PollFailure, s
         case socket.gaierror():
             return PollFailure.NO_ROUTE, f"{address}: no such host ({error.strerror})"
         case ConnectionError() if tls is None:
-            text = f"{address} hung up without an answer; if it wants TLS, give --tls-cert"
+            text = f"{address} hung up without an answer; if it requires TLS, give --tls-cert"
             return PollFailure.HUNG_UP, text
         case ConnectionError():
             return PollFailure.HUNG_UP, f"{address} hung up without an answer"

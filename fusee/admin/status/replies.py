@@ -1,4 +1,4 @@
-"""What became of asking one replica how it stands."""
+"""The result of asking one replica for its status."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class PollFailure(StrEnum):
-    """Why a replica was not heard. The values are in the JSON of `cluster status`."""
+    """Why a replica did not answer. The values are in the JSON of `cluster status`."""
 
     CONNECTION_REFUSED = "connection_refused"
     NO_ANSWER = "no_answer"
@@ -29,11 +29,11 @@ class Reply(msgspec.Struct, frozen=True):
     """A replica that answered."""
 
     address: str
-    """Where it was asked, which its own table may call otherwise."""
+    """The address that was polled, which may differ from the one in the member table."""
     standing: StatusReply
     took_us: int
     at_us: int
-    """When, microseconds since 1970 by the clock of whoever asked."""
+    """When the reply arrived, in microseconds since the Unix epoch by the command's clock."""
 
 
 class NoReply(msgspec.Struct, frozen=True):
@@ -49,10 +49,10 @@ Asked = Reply | NoReply
 
 
 def group_of(asked: Sequence[Asked], seeds: Sequence[str] = ()) -> bytes:
-    """Return the group that is meant: that of most seeds, or of the first where they differ.
+    """Return the ID of the group that most seeds belong to; the first seed breaks a tie.
 
-    Nothing where no seed is of one. Whoever the seeds name counts for nothing (AD-8): an address
-    may lead into another group by now, which names its own members in turn.
+    Return empty bytes if no seed belongs to a group. Only seeds count, not the members that they
+    list: a stale address may lead to another group, which lists its own members in turn (AD-8).
     """
     founded = {
         one.address: one.standing.group_id

@@ -1,4 +1,4 @@
-"""The history of a group's views, put together from what each replica remembers. Pure."""
+"""Merge the view histories of the replicas into the history of the group. Does no I/O."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _STARTED = "started"
 
 
 class ViewHistoryEntry(msgspec.Struct, frozen=True):
-    """A view that took the place of another. `before` is None for the oldest one known."""
+    """One view change. `before` is None for the oldest known view."""
 
     at_us: int
     view: int
@@ -27,14 +27,14 @@ class ViewHistoryEntry(msgspec.Struct, frozen=True):
     cause: str
     took_ms: int
     by: str
-    """Who had asked for it; empty where nobody had, or nobody remembers."""
+    """The operator who requested the change; empty if none did, or if that is not recorded."""
 
 
 def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntry, ...]:
-    """Return the views of a group, the newest first; `told` is by slot.
+    """Return the views of a group, newest first. `told` maps each slot to its history.
 
-    When a view began, and how long that took, is its primary's word where there is one. Why it
-    began is the word of whoever did not only follow the others, the first of them.
+    A view's start time and duration come from its primary, if it has reported. The cause comes from
+    the earliest replica that did not merely follow the others.
     """
     by_view: dict[int, dict[int, ViewBegun]] = {}
     for slot, views in told.items():

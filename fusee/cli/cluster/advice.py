@@ -1,4 +1,4 @@
-"""What `fusee cluster status` says of a group that is to begin, or to grow."""
+"""The advice that `fusee cluster status` prints while a group is being created or grown."""
 
 from __future__ import annotations
 
@@ -9,39 +9,39 @@ from fusee.admin.status.group_view import HAS_LOG
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, Learner
 
-_CUT_OFF = "An init was cut off; the same command finishes it"
+_CUT_OFF = "An init was interrupted; repeat it to finish"
 
 
 def on_founding(view: GroupView) -> list[str]:
-    """Return how blank replicas become a group."""
-    lines = [f"wanted too: {stray.text}" for stray in view.strays]
+    """Return advice on how to turn blank replicas into a group."""
+    lines = [f"also needed: {stray.text}" for stray in view.strays]
     begun = _CUT_OFF if view.group_id else ""
     seeds = ",".join(view.planned) or "ADDRESS for each replica"
     old = next((one.name for one in view.replicas if HAS_LOG in one.flags), None)
     command = f"fusee cluster init --seed {seeds}{f' --from {old}' if old else ''}"
-    return [*lines, f"{begun or 'To make them a group, once all of them answer'}: {command}"]
+    return [*lines, f"{begun or 'To create the group, once all replicas answer'}: {command}"]
 
 
 def on_finishing(view: GroupView) -> str:
-    """Return how those join whom an init has only reserved."""
+    """Return advice for replicas that an interrupted init has only reserved."""
     return f"{_CUT_OFF}: fusee cluster init --seed {','.join(one.address for one in view.replicas)}"
 
 
 def on_newcomers(view: GroupView) -> list[str]:
-    """Return how far those are who are to join, and what goes on with it."""
+    """Return each learner's progress, and the command that resumes adding it."""
     lines = [_told(one) for one in view.newcomers]
     idle = [one for one in view.newcomers if not one.is_awaited]
     joining = [one.address for one in idle if one.slot >= len(view.replicas)]
     if joining:
         more = "" if len(joining) > 1 else ",ADDRESS"
-        lines.append(f"To go on with it: fusee cluster grow --with {','.join(joining)}{more}")
+        lines.append(f"To resume: fusee cluster grow --with {','.join(joining)}{more}")
     elif view.replicas and not view.newcomers and len(view.replicas) == 1:
         lines.append(
-            "One replica: what its disk loses is lost. Start two more on empty directories, then:"
-            " fusee cluster grow --with ADDRESS,ADDRESS"
+            "The group has one replica, so losing its disk loses data. Start two more on empty"
+            " directories, then: fusee cluster grow --with ADDRESS,ADDRESS"
         )
     lines += [
-        f"To go on with it: fusee cluster replace {one.name} --with {one.address}"
+        f"To resume: fusee cluster replace {one.name} --with {one.address}"
         for one in idle
         if one.slot < len(view.replicas)
     ]
@@ -49,9 +49,9 @@ def on_newcomers(view: GroupView) -> list[str]:
 
 
 def _told(one: Learner) -> str:
-    who = f"{one.name} at {one.address} is to be a member"
+    who = f"{one.name} at {one.address} is joining"
     if not one.is_awaited:
-        return f"{who} and learns, but nobody waits for it"
+        return f"{who}, but no grow or replace command is waiting for it"
     if one.lag_ops is None:
-        return f"{who}, and the group has not heard it yet"
+        return f"{who}, but the primary has not heard from it yet"
     return f"{who}: {one.lag_ops:,} batches behind"

@@ -1,4 +1,4 @@
-"""`fusee cluster`: what concerns the replicas of a group."""
+"""`fusee cluster`: the command group, and `fusee cluster certs`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from fusee.wire.hello import certificate_name
 
 @click.group("cluster")
 def cluster() -> None:
-    """Replicas of a group: who leads, who is a member, and their certificates."""
+    """Inspect and manage a group of replicas: its primary, members and certificates."""
 
 
 _LOOKING = (status, history, members, check)
@@ -44,13 +44,13 @@ for _command in (*_LOOKING, *_CHANGING):
     type=click.IntRange(min=1, max=3650),
     default=365,
     show_default=True,
-    help="How long they are good for.",
+    help="The number of days for which the certificates are valid.",
 )
 @output_option
 def certs(directory: Path, replicas: tuple[str, ...], name: str, days: int, output: str) -> None:
-    """Make certificates for replicas in DIR, and an authority if there is none yet.
+    """Create certificates for replicas in DIR, and a certificate authority (CA) if there is none.
 
-    For development: the authority's key lies beside them, unencrypted. Files that are there
+    Meant for development: the CA's key is stored unencrypted in the same directory. Existing files
     are never replaced.
     """
     _check_names(name, replicas)
@@ -58,8 +58,8 @@ def certs(directory: Path, replicas: tuple[str, ...], name: str, days: int, outp
     if there:
         raise CommandFailed(
             ExitCode.REFUSED,
-            f"{there[0]} is there already; a key in use is not replaced. Remove it to make"
-            " another, or name another directory",
+            f"{there[0]} already exists and may be in use, so it is not replaced. Remove it, or"
+            " name another directory",
         )
     try:
         authority = Authority.at(directory, name, days=days)
@@ -97,10 +97,12 @@ def _check_names(name: str, replicas: tuple[str, ...]) -> None:
     for one in (name, *replicas):
         if not LABEL.fullmatch(one):
             raise click.BadParameter(
-                f"{one!r}: names are of lower case letters, digits and inner hyphens, at most 63"
+                f"{one!r}: a name has at most 63 lower case letters, digits and inner hyphens"
             )
     if "ca" in replicas:
-        raise click.BadParameter("'ca' is the authority's own file name")
+        raise click.BadParameter(
+            "'ca' cannot name a replica: it is the file name of the certificate authority"
+        )
     if len(set(replicas)) != len(replicas):
         raise click.BadParameter("a replica is named twice")
     if len(replicas) > MEMBERS_MAX:

@@ -1,4 +1,4 @@
-"""`fusee cluster decide`: people settle what no replica can."""
+"""`fusee cluster decide`: let an operator drop a batch that no replica can read."""
 
 from __future__ import annotations
 
@@ -30,21 +30,25 @@ AGAIN_S = 0.05
     "--drop-op",
     type=click.IntRange(min=1),
     metavar="OP",
-    help="End the log before this batch, with what follows it.",
+    help="Drop the batch with this op number and all later batches.",
 )
-@click.option("--accept-data-loss", is_flag=True, help="It may have been acknowledged.")
-@waiting_option("How long to wait until somebody leads.", 30.0)
+@click.option(
+    "--accept-data-loss", is_flag=True, help="Confirm that acknowledged data may be lost."
+)
+@waiting_option("How long to wait for a primary.", 30.0)
 @output_option
 @group_options
 def decide(
     target: GroupTarget, output: str, drop_op: int | None, accept_data_loss: bool, timeout_s: float
 ) -> None:
-    """Say what becomes of a batch that no replica can read, nor prove never to have had.
+    """Show or drop an unreadable batch that prevents the election of a primary.
 
-    Without options it is only shown. A batch that any replica can read is never dropped.
+    This is needed if no replica can read a batch, and the replicas cannot prove that it was never
+    committed. Without options, the command only shows the batch. A batch that any replica can read
+    is never dropped.
     """
     if accept_data_loss != (drop_op is not None):
-        raise click.UsageError("--drop-op OP and --accept-data-loss belong together")
+        raise click.UsageError("--drop-op OP and --accept-data-loss must be given together")
     began = time.monotonic()
     asked = asyncio.run(ask_group(target.seeds, target.tls))
     view = founded(target.seen(asked))
@@ -60,7 +64,7 @@ def decide(
         return
     if drop_op != found.op:
         raise CommandFailed(
-            ExitCode.REFUSED, f"refused: it is op {found.op:,} that is open, and not {drop_op:,}"
+            ExitCode.REFUSED, f"refused: the unreadable batch is op {found.op:,}, not {drop_op:,}"
         )
     now = asyncio.run(_drop(target, view, found, timeout_s))
     _tell(found, now, outcome_of(found, now, (time.monotonic() - began) * 1000), output)
@@ -68,12 +72,12 @@ def decide(
 
 def _nothing_open(view: GroupView) -> CommandFailed:
     if view.primary is not None:
-        text = f"refused: nothing is to be decided, {view.primary.replica} leads"
+        text = f"refused: there is nothing to decide, because {view.primary.replica} is the primary"
         return CommandFailed(ExitCode.REFUSED, text)
     return CommandFailed(
         ExitCode.UNAVAILABLE,
-        "nobody leads, and no replica says that it is for a batch that cannot be read. See: fusee"
-        " cluster status",
+        "the group has no primary, but no replica reports an unreadable batch as the cause. See:"
+        " fusee cluster status",
     )
 
 
@@ -88,14 +92,15 @@ def _show(found: OpenBatch, output: str) -> None:
             }
         )
         return
-    click.echo(f"op {found.op:,} can be read by none of them, and may have been acknowledged:")
+    click.echo(f"no replica can read op {found.op:,}, which may have been acknowledged:")
     for name, says in (*found.said, *((name, "does not answer") for name in found.silent)):
         click.echo(f"  {name}  {says}")
     if found.silent:
         click.echo(f"Bring back {' and '.join(found.silent)} first, if the disk is still there.")
     behind = f" and all up to op {found.last_op:,}" if found.last_op > found.op else ""
     click.echo(
-        f"To go on without it{behind}: fusee cluster decide --drop-op {found.op} --accept-data-loss"
+        f"To continue without it{behind}: fusee cluster decide --drop-op {found.op}"
+        " --accept-data-loss"
     )
 
 
@@ -103,12 +108,12 @@ def _tell(found: OpenBatch, now: GroupView, outcome: DecisionOutcome, output: st
     leader = now.primary
     assert leader is not None
     _warn_of_silent(found, outcome)
-    leads = f"{leader.replica} leads view {leader.view}"
+    leads = f"{leader.replica} is the primary in view {leader.view}"
     if output == JSON:
         dropped = {"dropped_op": found.op if outcome.is_dropped else None, "back": outcome.back}
         print_json(dropped | {"primary": leader.replica, "view": leader.view})
     elif outcome.is_dropped:
-        click.echo(f"decided: the log goes on behind op {found.op - 1:,}; {leads}")
+        click.echo(f"decided: the log continues after op {found.op - 1:,}; {leads}")
     else:
         click.echo(
             f"{leads}. {' and '.join(outcome.back)} came back meanwhile, so op {found.op:,} may"
@@ -117,13 +122,13 @@ def _tell(found: OpenBatch, now: GroupView, outcome: DecisionOutcome, output: st
 
 
 def _warn_of_silent(found: OpenBatch, outcome: DecisionOutcome) -> None:
-    """Whoever knows the batch to be committed takes the new log for a fork (B-3)."""
+    """Warn about absent replicas: one that saw the commit treats the new log as a fork (B-3)."""
     never = "Never" if outcome.is_dropped else "Unless the batch was kept, never"
     for name in outcome.away:
         click.echo(
-            f"{never} start {name} on its directory again: it may know op {found.op:,} to be"
-            " committed, and stop the others. To give its place to another one: fusee cluster"
-            f" replace {name} --with ADDRESS",
+            f"{never} start {name} on its directory again: it may have seen op {found.op:,}"
+            " commit, and would then stop the other replicas. To replace it: fusee cluster replace"
+            f" {name} --with ADDRESS",
             err=True,
         )
 
@@ -131,13 +136,16 @@ def _warn_of_silent(found: OpenBatch, outcome: DecisionOutcome) -> None:
 async def _drop(
     target: GroupTarget, view: GroupView, found: OpenBatch, timeout_s: float
 ) -> GroupView:
-    """Tell everybody until somebody leads: who leads next is not known, and some may restart."""
+    """Send the decision to every replica until the group has a primary.
+
+    The next primary is not known in advance, and a replica may restart meanwhile.
+    """
     deadline = time.monotonic() + timeout_s
     question = msgspec.structs.replace(question_of(view, found), by=asker())
     while True:
         for replica in view.replicas:
             if replica.is_reachable:
-                with suppress(NoAnswer):  # The next look says how it stands.
+                with suppress(NoAnswer):  # The next poll shows the outcome.
                     await ask(replica.address, question, target.tls)
         await asyncio.sleep(AGAIN_S)
         look = target.judged(await ask_group(target.seeds, target.tls))
@@ -146,6 +154,6 @@ async def _drop(
         if time.monotonic() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
-                f"nobody leads yet after {timeout_s:g} s, and somebody still may. The same command"
-                " goes on with it; see: fusee cluster status",
+                f"the group has no primary after {timeout_s:g} s, but may still elect one. Repeat"
+                " the command to resume; see: fusee cluster status",
             )

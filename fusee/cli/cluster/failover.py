@@ -1,4 +1,4 @@
-"""`fusee cluster failover`: another replica leads, and the command has seen it."""
+"""`fusee cluster failover`: make another replica the primary, and wait until it is."""
 
 from __future__ import annotations
 
@@ -31,20 +31,23 @@ if TYPE_CHECKING:
 
 
 @click.command("failover")
-@click.option("--to", metavar="REPLICA", help="Who is to lead. [default: the least behind]")
+@click.option(
+    "--to", metavar="REPLICA", help="The new primary. [default: the backup with the least lag]"
+)
 @click.option(
     "--unplanned",
     is_flag=True,
-    help="The primary does not answer: have the others suspect it now. It takes a quorum, as ever.",
+    help="Use this if the primary does not answer: the backups start a view change now. It still"
+    " needs a quorum.",
 )
 @click.option(
     "--follow",
     "followed_view",
     type=click.IntRange(min=0),
     metavar="VIEW",
-    help="Ask for nothing; say who leads after this view.",
+    help="Request nothing; wait for the primary of a view after this one.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask for the cluster's name.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @lead_timeout_option
 @grace_option
 @output_option
@@ -59,9 +62,9 @@ def failover(
     timeout_s: float,
     grace_s: float,
 ) -> None:
-    """Let another replica lead.
+    """Make another replica the primary.
 
-    Done (0) is said when the new primary has a quorum for everything that was ordered before.
+    Exits with 0 once a quorum under the new primary holds every batch of the previous one.
     """
     if unplanned + (to is not None) + (followed_view is not None) > 1:
         raise click.UsageError("--to, --unplanned and --follow exclude each other")
@@ -88,39 +91,43 @@ def failover(
     _tell(view, leader, cut_off, output, took_s=time.monotonic() - start_s)
     if to is not None and leader.replica != to:
         raise CommandFailed(
-            ExitCode.FAILED, f"{leader.replica} leads, and not {to}: another failover came first"
+            ExitCode.FAILED,
+            f"{leader.replica} is the primary, not {to}: another failover came first",
         )
 
 
 async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float) -> PrimaryInfo:
     members = who_suspects(view)
     await suspect(target, view, members)
-    # Where none is normal the view change is under way, and ends with a view that is not begun.
+    # If no member is in status normal, a view change is already in progress. Wait for any view
+    # after the last known primary's.
     last_view = view.last_primary.view if view.last_primary is not None else 0
     ended_view = max((member.view or 0 for member in members), default=last_view)
     return await until_ended(target, view, ended_view, 0, timeout_s)
 
 
 def _confirm(view: GroupView, move: FailoverPlan, grace_s: float) -> None:
-    """Have the operator read what will happen."""
+    """Describe the handover, and ask the operator to confirm it."""
     if not sys.stdin.isatty():
-        raise CommandFailed(ExitCode.USAGE, "nobody is there to confirm it; give --yes")
+        raise CommandFailed(
+            ExitCode.USAGE, "cannot ask for confirmation without a terminal; add --yes"
+        )
     click.echo(
-        f"Hand the lead of {view.cluster} from {move.primary.name} (view {move.view}) to"
+        f"Move the primary role of {view.cluster} from {move.primary.name} (view {move.view}) to"
         f" {move.to.name}?",
         err=True,
     )
     for line in lines_of(candidates_of(view)):
         click.echo(f"  {line}", err=True)
     click.echo(
-        f"Runs pause until the step functions that run have ended, {grace_s:g} s at most, and some"
-        " milliseconds more; nothing acknowledged is lost.",
+        f"Runs pause until the running step functions have finished (at most {grace_s:g} s), plus"
+        " a few milliseconds. No acknowledged data is lost.",
         err=True,
     )
     with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
-        typed = click.prompt("Type the cluster's name to go on", err=True)
+        typed = click.prompt("Type the cluster's name to confirm", err=True)
     if typed != view.cluster:
-        raise CommandFailed(ExitCode.REFUSED, "that is not its name; nothing was changed")
+        raise CommandFailed(ExitCode.REFUSED, "that is not the cluster's name; nothing was changed")
 
 
 def _tell(

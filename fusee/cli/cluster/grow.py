@@ -1,4 +1,4 @@
-"""`fusee cluster grow`: a group of one becomes three, and one of three five, while it goes on."""
+"""`fusee cluster grow`: add two replicas to a running group of one or three."""
 
 from __future__ import annotations
 
@@ -43,17 +43,17 @@ if TYPE_CHECKING:
     multiple=True,
     metavar="ADDRESS",
     callback=parse_addresses,
-    help="Where a new one waits, started on an empty directory. Two of them: repeat it, or separate"
-    " by commas.",
+    help="The address of a new replica, started on an empty directory. Give two: repeat the"
+    " option, or separate them with a comma.",
 )
 @learning_timeout_option
 @output_option
 @group_options
 def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s: float) -> None:
-    """Take two blank replicas into the group: one becomes three, three become five.
+    """Add two blank replicas to the group, which grows from one to three or from three to five.
 
-    The group goes on meanwhile. Done (0) is said when the new members hold its log and one of them
-    all leads. The same command goes on with what was cut off.
+    The group keeps serving requests. Exits with 0 once the new members hold the log and the
+    enlarged group has a primary. If the command is interrupted, repeat it to resume.
     """
     view = founded(target.look())
     target = target.of(view)
@@ -70,7 +70,7 @@ def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s
     else:
         click.echo(
             f"grown: {now.cluster} has {len(now.replicas)} replicas since epoch {now.epoch};"
-            f" {now.primary.replica} leads view {now.primary.view}"
+            f" {now.primary.replica} is the primary in view {now.primary.view}"
         )
 
 

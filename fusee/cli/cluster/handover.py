@@ -1,4 +1,4 @@
-"""Asking for another primary, and waiting until there is one: for `failover` and `drain`."""
+"""Request a handover and wait for the new primary. `failover` and `drain` use this."""
 
 from __future__ import annotations
 
@@ -47,12 +47,13 @@ grace_option = click.option(
     default=HANDOVER_GRACE_S,
     show_default=True,
     metavar="SECONDS",
-    help="How long running step functions may take to end before; nothing new begins meanwhile.",
+    help="How long running step functions may take to finish before the handover. No new step"
+    " starts meanwhile.",
 )
 
 
 def asker() -> str:
-    """Return who runs this command, for the history of the group."""
+    """Return `user@host` of this command, which the group records in its view history."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):  # Containers run users without a name.
@@ -61,7 +62,7 @@ def asker() -> str:
 
 
 def note(text: str) -> None:
-    """Tell what happens, with the time: on stderr, for the answer is the outcome."""
+    """Print a timestamped progress line on stderr, so that stdout carries only the result."""
     at = datetime.now(UTC).strftime("%H:%M:%S.%f")[:-3]
     click.echo(f"{at}  {text}", err=True)
 
@@ -69,12 +70,12 @@ def note(text: str) -> None:
 async def hand_over(
     target: GroupTarget, view: GroupView, move: FailoverPlan, *, grace_s: float, timeout_s: float
 ) -> tuple[PrimaryInfo, tuple[InterruptedStep, ...]]:
-    """Have the primary hand over, once the functions that run have ended or the grace has.
+    """Ask the primary to hand over once its running steps finish or the grace period ends.
 
-    Return who leads then, and which functions were cut off. Fails with 5, 6 or 7.
+    Return the new primary and the steps that were interrupted. Fails with exit code 5, 6 or 7.
     """
     question = HandOver(view.group_id, move.view, move.to.slot, round(grace_s * 1000), asker())
-    note(f"{move.primary.name} is asked to hand over to {move.to.name}, at op {move.head_op:,}")
+    note(f"asking {move.primary.name} to hand over to {move.to.name}, at op {move.head_op:,}")
     cut_off: tuple[InterruptedStep, ...] = ()
     answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
     try:
@@ -82,7 +83,7 @@ async def hand_over(
     except NoAnswer as error:
         if not error.was_sent:
             raise failure_of_call(error) from None
-        note(f"{error}: it may have heard")  # What came of it shows in the views.
+        note(f"{error}: the request may have arrived")  # Polling the group shows the outcome.
     else:
         if isinstance(answer, RequestRefusal):
             raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
@@ -94,7 +95,7 @@ async def hand_over(
 
 def _tell_cut_off(move: FailoverPlan, begun: OperationStarted) -> None:
     for one in begun.cut_off:
-        note(f"step '{one.step}' of run {one.run} was cut off, and runs again")
+        note(f"step '{one.step}' of run {one.run} was interrupted and will run again")
     if begun.note:
         note(f"{move.primary.name}: {begun.note}")
 
@@ -102,7 +103,7 @@ def _tell_cut_off(move: FailoverPlan, begun: OperationStarted) -> None:
 async def set_drained(
     target: GroupTarget, view: GroupView, replica: ReplicaView, *, is_drained: bool
 ) -> None:
-    """Have a replica not lead, or let it lead again. Fails with 5, 7 or 8."""
+    """Bar a replica from becoming primary, or lift the bar. Fails with exit code 5, 7 or 8."""
     try:
         answer = await ask(replica.address, Drain(view.group_id, is_drained), target.tls)
     except NoAnswer as error:
@@ -112,7 +113,7 @@ async def set_drained(
 
 
 async def suspect(target: GroupTarget, view: GroupView, members: Sequence[ReplicaView]) -> None:
-    """Have backups leave the view they are in, as if its primary had been silent for long."""
+    """Make backups leave their view, as if their timeout for the primary had expired."""
 
     async def one(member: ReplicaView) -> None:
         question = LeaveView(view.group_id, member.view or 0, asker())
@@ -124,7 +125,7 @@ async def suspect(target: GroupTarget, view: GroupView, members: Sequence[Replic
         told = (
             answer.text
             if isinstance(answer, RequestRefusal)
-            else f"{member.name} suspects its primary"
+            else f"{member.name} is starting a view change"
         )
         note(told)
 
@@ -134,20 +135,26 @@ async def suspect(target: GroupTarget, view: GroupView, members: Sequence[Replic
 async def until_ended(
     target: GroupTarget, view: GroupView, ended_view: int, head_op: int, timeout_s: float
 ) -> PrimaryInfo:
-    """Return who leads once a view is over and a quorum has its log. Fails with 6."""
+    """Wait for a primary of a view after `ended_view` whose log a quorum holds.
+
+    Fails with exit code 6 after `timeout_s`.
+    """
     deadline = time.monotonic() + timeout_s
     addresses = [replica.address for replica in view.replicas]
     while True:
         now = judge(await ask_group(addresses, target.tls), group_id=view.group_id)
         leader = outcome_of(now, ended_view, head_op) if now is not None else None
         if now is not None and leader is not None:
-            note(f"{leader.replica} leads view {leader.view}; a quorum has op {now.confirmed_op:,}")
+            note(
+                f"{leader.replica} is the primary in view {leader.view}; a quorum has op"
+                f" {now.confirmed_op:,}"
+            )
             return leader
         if time.monotonic() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
-                f"not known yet: no view after {ended_view} has a primary with a quorum within"
-                f" {timeout_s:g} s. It may still come."
-                f"\nfollow: fusee cluster failover --follow {ended_view}",
+                f"outcome unknown: no view after {ended_view} has a primary with a quorum within"
+                f" {timeout_s:g} s. The failover may still complete.\nfollow: fusee cluster"
+                f" failover --follow {ended_view}",
             )
         await asyncio.sleep(_AGAIN_S)

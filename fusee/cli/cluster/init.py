@@ -1,8 +1,7 @@
-"""`fusee cluster init`: blank replicas become a group, once.
+"""`fusee cluster init`: turn blank replicas into a group.
 
-    every replica reserved ──> every replica gets the table of members ──> one of them leads
-
-A crash between any two steps leaves what the same command finishes.
+The command reserves every replica, sends each one the member table, and waits for a primary. After
+a crash between any two steps, repeating the command finishes the job.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ if TYPE_CHECKING:
     from fusee.admin.status.replies import Asked
 
 FOUND_S = 10.0
-"""How long a replica may take to answer: all are needed, and some of it waits for their disks."""
+"""How long a replica may take to answer. All must answer, and some requests wait for a flush."""
 AGAIN_S = 0.05
 
 
@@ -43,20 +42,20 @@ AGAIN_S = 0.05
     "--from",
     "log_of",
     metavar="REPLICA|DIR",
-    help="Begin with the log of this replica, whose engine ran alone before. It gets slot 0."
-    " Or of who has this directory open.",
+    help="Start the group with the log of this replica, which was a standalone engine. It gets"
+    " slot 0. A directory selects the replica that has it open.",
 )
-@click.option("--abort", is_flag=True, help="Undo an init that did not come to its end.")
-@waiting_option("How long to wait until one of them leads.", 30.0)
+@click.option("--abort", is_flag=True, help="Undo an init that did not finish.")
+@waiting_option("How long to wait for a primary.", 30.0)
 @output_option
 @seeded_options
 def init(
     target: GroupTarget, output: str, log_of: str | None, abort: bool, timeout_s: float
 ) -> None:
-    """Make blank replicas a group: --seed for each, in the order of their slots.
+    """Create a group from blank replicas. Give --seed for each one, in slot order.
 
-    All of them must answer. What was cut off is finished by the same command; until the first
-    replica has joined it can be undone by --abort.
+    All replicas must answer. If the command is interrupted, repeat it to finish. Until the first
+    replica has joined, --abort undoes it.
     """
     if not target.seeds:
         raise click.UsageError("name the replicas: --seed ADDRESS for each")
@@ -88,11 +87,13 @@ async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s:
         members = [{"index": one.slot, "name": one.name, "address": one.address} for one in table]
         print_json({"id": plan.group_id.hex(), "members": members, "primary": view.primary.replica})
     else:
-        click.echo(f"initialised: {view.primary.replica} leads view {view.primary.view}")
+        click.echo(
+            f"initialised: {view.primary.replica} is the primary in view {view.primary.view}"
+        )
 
 
 def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
-    """Return the name of the replica that is named, or has a directory of this machine open."""
+    """Resolve `--from`, which is a replica's name or a local directory that it has open."""
     standings = [one.standing for one in asked if isinstance(one, Reply)]
     if any(one.name == log_of for one in standings) or not Path(log_of).is_dir():
         return log_of
@@ -100,11 +101,13 @@ def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
     for one in standings:
         if one.incarnation == incarnation:
             return one.name
-    raise InitRefused(f"none of them has {log_of} open: start its application as a replica first")
+    raise InitRefused(
+        f"no seed replica has {log_of} open: start its application as a replica first"
+    )
 
 
 async def _until_led(target: GroupTarget, plan: InitPlan, timeout_s: float) -> GroupView:
-    """Wait until a quorum holds one log. The replicas open their directories meanwhile."""
+    """Wait until the group has a primary. The replicas open their directories meanwhile."""
     deadline = time.monotonic() + timeout_s
     addresses = [*target.seeds, *(place.address for place in plan.places)]
     while True:
@@ -114,8 +117,8 @@ async def _until_led(target: GroupTarget, plan: InitPlan, timeout_s: float) -> G
         if time.monotonic() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
-                f"the group is founded, and nobody leads it yet after {timeout_s:g} s. Can the"
-                " replicas reach each other at the addresses above? See: fusee cluster status",
+                f"the group was created, but has no primary after {timeout_s:g} s. Check that the"
+                " replicas can reach each other at the addresses above. See: fusee cluster status",
             )
         await asyncio.sleep(AGAIN_S)
 

@@ -1,4 +1,4 @@
-"""Having a group take in learners, and waiting until it has decided: for `replace` and `grow`."""
+"""Add learners to a group and wait until they are members. `replace` and `grow` use this."""
 
 from __future__ import annotations
 
@@ -19,32 +19,33 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import Grow, Replace
 
     Asking = Callable[[GroupView, int], Replace | Grow]
-    """Makes the question to the primary of a group, with how many milliseconds it may take."""
+    """Builds the request to the primary from the group's state and a timeout in milliseconds."""
 
 AGAIN_S = 0.05
 DISK_S = 10.0
-"""How long a new replica may take: it makes its directory."""
+"""How long a new replica may take to answer, including the creation of its directory."""
 
 learning_timeout_option = waiting_option(
-    "How long to wait; who is new takes the whole log first.", 60.0, max_s=24 * 3600
+    "How long to wait. A new replica must first copy the whole log.", 60.0, max_s=24 * 3600
 )
 
 
 async def standing_at(target: GroupTarget, address: str) -> StatusReply:
-    """Return how the replica at an address stands. Raises `CannotJoin` and `NoAnswer`."""
+    """Return the status of the replica at `address`. Raises `CannotJoin` and `NoAnswer`."""
     said = await ask(address, GetStatus(), target.tls)
     if not isinstance(said, StatusReply):
-        raise CannotJoin(f"{address} does not say how it stands")
+        raise CannotJoin(f"{address} did not report its status")
     return said
 
 
 async def until_members(target: GroupTarget, who: str, question: Asking, deadline: float) -> int:
-    """Ask whoever leads until the group has decided; return the epoch. Fails with 6.
+    """Send the request to the current primary until the change is committed. Return the epoch.
 
-    The learners take the log meanwhile. `deadline` is by the clock of the loop.
+    The learners copy the log meanwhile. Fails with exit code 6 at `deadline`, a time on the loop's
+    clock.
     """
     loop = asyncio.get_running_loop()
-    missing = "no replica leads"
+    missing = "the group has no primary"
     while (left_s := deadline - loop.time()) > 0:
         view = target.judged(await ask_group(target.seeds, target.tls))
         if view is not None and view.primary is not None:
@@ -53,7 +54,7 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
             try:
                 epoch = epoch_of(await ask(primary, asked, target.tls, left_s + MEMBER_S))
             except NoAnswer as error:
-                missing, epoch = str(error), None  # It was lost meanwhile; another one will lead.
+                missing, epoch = str(error), None  # The primary failed; retry with the next one.
             except JoinTimeout as error:
                 missing = str(error)
                 break
@@ -62,15 +63,14 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
         await asyncio.sleep(AGAIN_S)
     raise CommandFailed(
         ExitCode.UNKNOWN,
-        f"{who} not taken in yet: {missing}\nThe same command goes on with it; see: fusee cluster"
-        " status",
+        f"{who} not added yet: {missing}\nRepeat the command to resume; see: fusee cluster status",
     )
 
 
 async def until_led(
     target: GroupTarget, addresses: tuple[str, ...], epoch: int, deadline: float
 ) -> GroupView:
-    """Wait until a quorum of the new members has the log. Fails with 6."""
+    """Wait until the new membership has a primary with a quorum. Fails with exit code 6."""
     while True:
         view = target.judged(await ask_group((*target.seeds, *addresses), target.tls))
         if view is not None and view.primary is not None and view.epoch >= epoch:
@@ -78,7 +78,7 @@ async def until_led(
         if asyncio.get_running_loop().time() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
-                f"the group has its new members since epoch {epoch}, and nobody leads them yet. Can"
-                " they reach each other? See: fusee cluster status",
+                f"the new members were added in epoch {epoch}, but the group has no primary yet."
+                " Check that the replicas can reach each other. See: fusee cluster status",
             )
         await asyncio.sleep(AGAIN_S)

@@ -1,4 +1,4 @@
-"""`fusee cluster new-id`: a copy of a directory that can live beside the original."""
+"""`fusee cluster new-id`: copy a directory so that the copy can run alongside the original."""
 
 from __future__ import annotations
 
@@ -23,14 +23,15 @@ from fusee.offline.directory import closed_directory
     required=True,
     metavar="NEWDIR",
     type=click.Path(path_type=Path),
-    help="Where to make the new directory; nothing may be there yet.",
+    help="The directory to create. It must not contain anything yet.",
 )
 @output_option
 def new_id(directory: Path, to: Path, output: str) -> None:
     """Copy the runs of DIR, a clone or a restored backup, to NEWDIR under a new identity.
 
-    NEWDIR is of an engine that runs alone, and a group can begin with it. DIR stays as it is: a
-    clone of a replica's directory must never be started, for it would speak for the original.
+    NEWDIR belongs to a standalone engine, and a new group can be created from it. DIR is not
+    changed. Never start a clone of a replica's directory itself: it would vote as the original
+    replica.
     """
     check_new(to)
     with closed_directory(directory) as device:
@@ -40,9 +41,9 @@ def new_id(directory: Path, to: Path, output: str) -> None:
     if output == JSON:
         print_json({"directory": str(to), "id": copied.group_id.hex()})
         return
-    click.echo(f"{to} is of group {copied.group_id.hex()}, and of no other")
+    click.echo(f"{to} has the new group ID {copied.group_id.hex()}")
     click.echo(
-        "note: runs that were open go on where it is opened, and call their steps with the same"
-        " keys as the original's",
+        "note: open runs resume when the copy is opened, and call their steps with the same keys"
+        " as in the original",
         err=True,
     )

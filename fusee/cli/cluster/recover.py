@@ -1,4 +1,4 @@
-"""`fusee cluster recover`: the log of a group that has lost its quorum for ever goes on."""
+"""`fusee cluster recover`: salvage the log of a group that has permanently lost its quorum."""
 
 from __future__ import annotations
 
@@ -44,9 +44,13 @@ _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
     "--to",
     metavar="NEWDIR",
     type=click.Path(path_type=Path),
-    help="Where to make the directory that goes on; nothing may be there yet.",
+    help="The directory to create for the recovered data. It must not contain anything yet.",
 )
-@click.option("--accept-data-loss", is_flag=True, help="Do it; without this it is only shown.")
+@click.option(
+    "--accept-data-loss",
+    is_flag=True,
+    help="Perform the recovery. Without this flag, only the plan is shown.",
+)
 @output_option
 @seeded_options
 def recover(
@@ -56,16 +60,16 @@ def recover(
     to: Path | None,
     accept_data_loss: bool,
 ) -> None:
-    """Go on with what is left of a group that has lost its quorum for ever.
+    """Recover the data of a group that has permanently lost its quorum.
 
-    DIR... are all directories of its replicas that can still be had, none of them open. The newest
-    log is copied to NEWDIR, as that of an engine that runs alone, under a new identity: no
-    replica of the old group can come back into it. The old directories stay as they are.
+    DIR... are all the surviving directories of its replicas; none may be open. The newest log is
+    copied to NEWDIR as a standalone engine with a new identity, so that no replica of the old group
+    can rejoin it. The old directories are not changed.
 
-    First it shows what may be lost. It refuses while a quorum could still be had.
+    The command first shows what may be lost. It refuses while a quorum could still be restored.
     """
     if accept_data_loss != (to is not None):
-        raise click.UsageError("--accept-data-loss and --to NEWDIR belong together")
+        raise click.UsageError("--accept-data-loss and --to NEWDIR must be given together")
     if to is not None:
         check_new(to)
     with ExitStack() as stack:
@@ -82,38 +86,40 @@ def recover(
     if copied is None:
         raise CommandFailed(
             ExitCode.REFUSED,
-            "nothing was changed. To go on with this log: the same command with --to NEWDIR"
+            "nothing was changed. To recover from this log, repeat the command with --to NEWDIR"
             " --accept-data-loss",
         )
     if output != JSON:
         name = _name_of(remains[outlook.best])
         click.echo(f"recovered: {copied.path}, group {copied.group_id.hex()}")
         click.echo(
-            f"Open it as {name}'s, alone, or with replicas on empty directories and then: fusee"
-            f" cluster init --from {name}. Never start a replica on an old directory again",
+            f"Open it as a standalone engine, or start it as replica {name} with other replicas on"
+            f" empty directories and run: fusee cluster init --from {name}. Never start a replica"
+            " on an old directory again",
             err=True,
         )
 
 
 def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, ReadOnlyLog]:
-    """Read all directories that can be read, and keep them closed; say which cannot."""
+    """Lock and read every directory. Report those that cannot be read."""
     remains: dict[str, ReadOnlyLog] = {}
     for path in dict.fromkeys(directories):
         device = stack.enter_context(closed_directory(path))
-        click.echo(f"reading {path}, all of it", err=True)  # A long log takes minutes.
+        click.echo(f"reading the whole log of {path}", err=True)  # A long log takes minutes.
         try:
             remains[str(path)] = cover(path, read_remains(device))
         except (DirectoryRefused, AcknowledgedDataLost) as error:
-            click.echo(f"{path} is of no use: {error}", err=True)
+            click.echo(f"{path} cannot be used: {error}", err=True)
     if not remains:
         raise CommandFailed(
-            ExitCode.REFUSED, "no log can be had here. Is there another directory, or a backup?"
+            ExitCode.REFUSED,
+            "none of these directories has a usable log; try another directory or a backup",
         )
     return remains
 
 
 async def _ask_members(target: GroupTarget, remains: dict[str, ReadOnlyLog]) -> Sequence[Asked]:
-    """Ask all who were members by any of the directories, and whoever else is named."""
+    """Poll the seeds and every member that any of the directories lists."""
     known = [one.address for log in remains.values() for one in log.superblock.members]
     return await ask_group([*target.seeds, *dict.fromkeys(known)], target.tls)
 
@@ -131,11 +137,11 @@ def _carry_out(to: Path, outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog])
         except DirectoryRefused as error:
             refusals.append(error)
         if not best.begin.op:
-            break  # No run store was needed, so that of another replica does not help.
+            break  # No run store was needed, so another replica's store would not help.
     raise refusals[0]
 
 
-# ---------------------------------------------------------------- what is shown
+# ---------------------------------------------------------------- output
 
 
 def _name_of(log: ReadOnlyLog) -> str:
@@ -170,32 +176,35 @@ def _show(outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -
     for line in outlook.missing:
         click.echo(line)
     if outlook.missing:
-        click.echo("Make sure that they are gone: who does not answer may run all the same.\n")
+        click.echo(
+            "Make sure that they are stopped: a replica that does not answer may still be"
+            " running.\n"
+        )
     for line in _lines_of(outlook):
         click.echo(line)
 
 
 def _lines_of(outlook: RecoveryPlan) -> list[str]:
-    """Say what is kept and what may be lost."""
+    """Describe what is kept and what may be lost."""
     commit_us, last_us = outlook.commit_us, outlook.last_us
     lines = [
-        "kept: all that this replica knew to be committed, up to op"
+        "kept: everything that this replica knew to be committed, up to op"
         f" {outlook.commit_op:,}{_moment(commit_us)}"
     ]
     if outlook.last_op > outlook.commit_op:
         lines.append(
-            "kept as well, though perhaps never committed: what follows up to op"
+            "kept as well, though perhaps never committed: later batches up to op"
             f" {outlook.last_op:,}{_moment(last_us)}"
         )
     since = f" since {timestamp(time_of(commit_us))}" if commit_us else ""
     lines.append(
-        f"may be lost: whatever else the group has acknowledged{since}. Steps whose results are"
+        f"may be lost: anything else that the group acknowledged{since}. Steps whose results are"
         " lost run again, with the same keys"
     )
     if outlook.damaged_op is not None:
         lines.append(
-            f"lost: op {outlook.damaged_op:,} and all behind it; it is damaged in every directory"
-            " given here. Is there another one?"
+            f"lost: op {outlook.damaged_op:,} and all later ops; it is damaged in every directory"
+            " given here. Add another directory if you have one"
         )
     if outlook.is_end_unclear:
         lines.append("may be lost: the end of this log, which cannot be read")
@@ -206,7 +215,7 @@ def _moment(at_us: int | None) -> str:
     if not at_us:
         return ""
     age_us = max(0, time.time_ns() // 1000 - at_us)
-    return f", of {timestamp(time_of(at_us))} ({duration(age_us)} ago)"
+    return f", written {timestamp(time_of(at_us))} ({duration(age_us)} ago)"
 
 
 def _document(

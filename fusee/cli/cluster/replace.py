@@ -1,4 +1,4 @@
-"""`fusee cluster replace`: a replica on a new disk takes the slot of one that is lost."""
+"""`fusee cluster replace`: give the slot of a lost replica to a replica with a new disk."""
 
 from __future__ import annotations
 
@@ -42,19 +42,19 @@ if TYPE_CHECKING:
     "address",
     required=True,
     metavar="ADDRESS",
-    help="Where the new one waits, started on an empty directory.",
+    help="The address of the new replica, started on an empty directory.",
 )
-@click.option("--yes", is_flag=True, help="Also if the old replica answers.")
+@click.option("--yes", is_flag=True, help="Replace the old replica even if it still answers.")
 @learning_timeout_option
 @output_option
 @group_options
 def replace(
     target: GroupTarget, output: str, replica: str, address: str, yes: bool, timeout_s: float
 ) -> None:
-    """Let a blank replica take the place of one whose directory is lost.
+    """Replace a replica whose directory is lost with a blank replica.
 
-    Done (0) is said when one of the new members leads: then the old one is needed no more. The same
-    command goes on with what was cut off.
+    Exits with 0 once the new membership has a primary. From then on the old replica is not needed.
+    If the command is interrupted, repeat it to resume.
     """
     try:
         address = join_address(*split_address(address))
@@ -79,13 +79,14 @@ def replace(
 async def take_in(
     target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, timeout_s: float
 ) -> tuple[Member, int]:
-    """Return the new member, and since which epoch it is one.
+    """Replace a member. Return the new member and the epoch in which it joined.
 
     Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
     member, epoch = await _decided(target, view, name, address, is_sure, deadline)
-    # Until then the old one may have what the others lack, and whoever hears "done" ends it (M-6).
+    # Until the new epoch has a primary, the old replica may hold batches that the others lack. The
+    # operator will shut it down as soon as this command succeeds, so wait (M-6).
     await until_led(target, (address,), epoch, deadline)
     return member, epoch
 
@@ -96,7 +97,7 @@ async def _decided(
     new = await standing_at(target, address)
     there = successor_of(view, name, new)
     if there is not None:
-        return there, new.epoch  # It was done before.
+        return there, new.epoch  # An earlier command already replaced it.
     old = view.named(name)
     if old is None:
         raise no_replica(view, name)

@@ -1,4 +1,4 @@
-"""`fusee cluster status`, `members`, `history` and `check`: they look and change nothing."""
+"""The read-only commands `fusee cluster status`, `members`, `history` and `check`."""
 
 from __future__ import annotations
 
@@ -49,27 +49,27 @@ _CLEAR = "\x1b[H\x1b[2J"
     "every_s",
     type=Seconds(0.1),
     metavar="SECONDS",
-    help="Look again every so often, until Ctrl-C. JSON is then one line a look.",
+    help="Refresh at this interval until Ctrl-C. JSON output is then one line per refresh.",
 )
 @click.option(
-    "--wide", "is_wide", is_flag=True, help="Also the lag in ops and bytes, and timeouts."
+    "--wide", "is_wide", is_flag=True, help="Also show the lag in ops and bytes, and the timeouts."
 )
 @click.option(
     "--require-all",
     "needs_all",
     is_flag=True,
-    help="Let a group that is not healthy end --watch too, with its exit code.",
+    help="With --watch: stop as soon as the group is not healthy, with the matching exit code.",
 )
 @output_option
 @group_options
 def status(
     target: GroupTarget, output: str, every_s: float | None, is_wide: bool, needs_all: bool
 ) -> None:
-    """Show who leads, who lags, how many runs are open and held, and what to do.
+    """Show the primary, each replica's lag, the number of open and held runs, and what to do.
 
-    Any one live replica suffices: it names the others, and all are asked. LAG is how long the
-    oldest batch waits that a backup's disk does not hold yet, by the primary's word; RTT is how
-    long a replica took to answer this command.
+    One live replica is enough: the command learns the other members from it and polls them all. LAG
+    is the age of the oldest batch that is not yet durable on a backup, as the primary reports it.
+    RTT is how long the replica took to answer this command.
     """
     earlier: dict[bytes, Reply] = {}
     known = target
@@ -119,9 +119,9 @@ def _print_look(
 @output_option
 @group_options
 def members(target: GroupTarget, output: str) -> None:
-    """Show the table of members that the group goes by.
+    """Show the group's member table.
 
-    The addresses in it count, and not those in the application's code.
+    The replicas use the addresses in this table, not those in the application's configuration.
     """
     view = founded(target.look())
     header = ("SLOT", "REPLICA", "ADDRESS", "INCARNATION")
@@ -144,9 +144,9 @@ def members(target: GroupTarget, output: str) -> None:
 @output_option
 @group_options
 def history(target: GroupTarget, output: str) -> None:
-    """Show which replica led when, and why that changed, newest first.
+    """Show past primaries and the reason for each change, newest first.
 
-    Each replica keeps its last 64 views in its directory, also across restarts.
+    Each replica stores its last 64 views in its directory, so they survive a restart.
     """
     view = founded(target.look())
     told = asyncio.run(_histories(target, view))
@@ -190,7 +190,7 @@ async def _histories(target: GroupTarget, view: GroupView) -> dict[int, tuple[Vi
         try:
             answer = await ask(replica.address, GetViewHistory(), target.tls)
         except NoAnswer as error:
-            click.echo(f"note: {replica.name} is missing here: {error}", err=True)
+            click.echo(f"note: the history of {replica.name} is missing: {error}", err=True)
             return replica.slot, ()
         return replica.slot, answer.views if isinstance(answer, ViewHistoryReply) else ()
 
@@ -203,12 +203,12 @@ async def _histories(target: GroupTarget, view: GroupView) -> dict[int, tuple[Vi
     "name",
     required=True,
     metavar="REPLICA",
-    help="Whether the group goes on without this replica.",
+    help="The replica that you want to stop.",
 )
 @output_option
 @group_options
 def check(target: GroupTarget, name: str, output: str) -> None:
-    """Say whether a replica may be stopped now: 0 for yes, 1 for no."""
+    """Check whether the group keeps its quorum without a replica. Exits with 0 if so, else 1."""
     view = founded(target.look())
     loss = loss_of(view, name)
     if loss is None:
@@ -220,6 +220,6 @@ def check(target: GroupTarget, name: str, output: str) -> None:
     else:
         click.echo(f"{'yes' if loss.is_bearable else 'no'}: without {name} {loss.text}")
         if loss.is_bearable and loss.leads:
-            click.echo(f"{name} leads; first: fusee node drain --replica {name}")
+            click.echo(f"{name} is the primary; first run: fusee node drain --replica {name}")
     if not loss.is_bearable:
         raise click.exceptions.Exit(ExitCode.FAILED)

@@ -1,6 +1,6 @@
-"""How a group is shown: header, a line for each replica, and what to do next.
+"""Format a group's status: a header, one line per replica, and advice for the operator.
 
-What is known from before ends with `?`, an unknown value is `?`, one that does not apply `-`.
+A last known value ends with `?`. An unknown value is `?`, and one that does not apply is `-`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from fusee.admin.status.replies import Asked
 
 JSON_FORMAT = 1
-"""Of the document of `cluster status`. Keys are only ever added."""
+"""The version of the JSON document of `cluster status`. Keys are only ever added."""
 
 COLUMNS = (
     " ", "REPLICA", "ADDRESS", "ROLE", "STATUS", "VIEW", "DURABLE", "COMMIT", "LAG", "RTT",
@@ -50,12 +50,12 @@ EXITS = {
 
 
 def time_of(at_us: int) -> datetime:
-    """Return a time that came as microseconds since 1970."""
+    """Convert microseconds since the Unix epoch to a UTC datetime."""
     return datetime.fromtimestamp(at_us / 1e6, UTC)
 
 
 def print_group(view: GroupView, *, is_wide: bool) -> None:
-    """Print a group for people."""
+    """Print a group's status as text."""
     pairs = _header(view)
     width = max(len(left) for _, left, _, _ in pairs) + 5
     for name, left, other, right in pairs:
@@ -75,7 +75,7 @@ def print_group(view: GroupView, *, is_wide: bool) -> None:
 
 
 def repairs_of(view: GroupView) -> list[str]:
-    """Return which disks had damage that is gone: one that does so again should be replaced."""
+    """Return a line for each repaired disk. A disk with repeated damage needs replacing."""
     return [
         f"{replica.name}: damage found on its disk and repaired: {replica.repaired}, last"
         f" {_age(replica.repaired_ago_ms)} ago"
@@ -86,7 +86,7 @@ def repairs_of(view: GroupView) -> list[str]:
 
 def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
     identity = f" ({view.group_id.hex()[:8]})" if view.is_initialised else ""
-    # Without a primary the first reason says it all; each replica's is in the table.
+    # Without a primary, the first reason is enough. The table shows each replica's problem.
     reasons = view.reasons[:1] if view.primary is None else view.reasons
     why = f": {', '.join(reason.text for reason in reasons)}" if reasons else ""
     pairs = [("cluster", view.cluster + identity, "state", f"{view.state}{why}")]
@@ -208,17 +208,19 @@ def _age(age_ms: int) -> str:
     return f"{age_ms // 1000}s" if age_ms < 180_000 else duration(age_ms * 1000)
 
 
-# ---------------------------------------------------------------- what to do
+# ---------------------------------------------------------------- advice
 
 
 def advice_on(view: GroupView) -> list[str]:
-    """Return what an operator does next; nothing for a healthy group."""
+    """Return the operator's next steps; empty for a healthy group."""
     lines: list[str] = []
     for replica in view.replicas:
         if replica.text:
             lines.append(f"{replica.name}: {visible(replica.text)}")
         if replica.trouble == "connection_refused":
-            lines.append("    its process is gone or its port is closed: look at its log there")
+            lines.append(
+                "    its process has exited or its port is closed: check its log on that host"
+            )
         if (
             view.epoch
             and replica.status == ReplicaCondition.BLANK
@@ -226,8 +228,8 @@ def advice_on(view: GroupView) -> list[str]:
         ):
             when = "" if view.primary is not None else ", once the group has a primary"
             lines += [
-                f"{replica.name} is on an empty directory: start it on its own one, if that is"
-                " still there. Do not run init.",
+                f"{replica.name} is running on an empty directory: restart it on its original"
+                " directory, if that still exists. Do not run init.",
                 f"    If that directory is lost{when}: fusee cluster replace {replica.name} --with"
                 f" {replica.address}",
             ]
@@ -238,8 +240,8 @@ def advice_on(view: GroupView) -> list[str]:
     codes = {reason.code for reason in view.reasons}
     if ReasonCode.RUNS_HELD in codes:
         lines.append(
-            "Held runs go on once the primary runs code that fits them. To see which and why:"
-            " fusee runs list --status held"
+            "Held runs resume once the primary runs compatible code. To see which runs are held"
+            " and why: fusee runs list --status held"
         )
     gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
     if ReasonCode.TWO_PRIMARIES in codes:
@@ -248,15 +250,20 @@ def advice_on(view: GroupView) -> list[str]:
         lines.append(on_finishing(view))
     elif ReasonCode.NO_QUORUM in codes:
         who = " or ".join(gone) or "the lost directories"
-        lines.append(f"Bring back {who}; nothing is lost while their disks are. Do not run init.")
-        lines.append("If they are gone for good, see: fusee cluster recover --help")
+        lines.append(
+            f"Bring back {who}; no data is lost as long as their disks are intact. Do not run init."
+        )
+        lines.append("If they are permanently lost, see: fusee cluster recover --help")
     elif ReasonCode.UNDECIDED in codes:
-        lines.append("Bring back who is missing. To go on without that batch: fusee cluster decide")
+        lines.append(
+            "Bring back the missing replicas. To continue without the unreadable batch: fusee"
+            " cluster decide"
+        )
     elif ReasonCode.NO_PRIMARY in codes:
-        lines.append("A view change takes about a second at most: look again, or --watch 1")
+        lines.append("A view change takes about a second at most: check again, or use --watch 1")
     elif codes - {ReasonCode.RUNS_HELD} and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
-        lines.append(f"The next loss stops commits{remedy}")
+        lines.append(f"Losing one more replica stops commits{remedy}")
     return lines
 
 
@@ -295,7 +302,7 @@ def document_of(view: GroupView) -> dict[str, Any]:
 
 
 def silence_document(asked: Sequence[Asked]) -> dict[str, Any]:
-    """Return the document of a group of which nobody answers."""
+    """Return the JSON document for a poll that no replica answered."""
     silent = [one for one in asked if isinstance(one, NoReply)]
     reasons = [{"code": one.trouble, "address": one.address, "text": one.text} for one in silent]
     return {"format": JSON_FORMAT, "state": State.UNAVAILABLE, "reasons": reasons}

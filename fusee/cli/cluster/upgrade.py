@@ -25,7 +25,7 @@ _RETRIED = (
     RequestRefusalReason.OTHER_EPOCH,
     RequestRefusalReason.NOT_NEAR,
 )
-"""Refusals after which the next look at the group shows whether the level was committed."""
+"""Refusals after which the next poll shows whether the level was committed."""
 
 
 @click.command("upgrade")
@@ -40,9 +40,9 @@ _RETRIED = (
 def upgrade(target: GroupTarget, output: str, finalize: bool, timeout_s: float) -> None:
     """Show the group's format level and the level that each replica reads.
 
-    Upgrade the replicas one at a time. The group goes on using its old format, so each replica can
-    be rolled back. When all of them run the new release, --finalize lets the group use the new
-    format. It is refused while a replica runs an older release or does not answer.
+    Upgrade the replicas one at a time. The group keeps using its old format, so each replica can be
+    rolled back. When all of them run the new release, --finalize lets the group use the new format.
+    It is refused while a replica runs an older release or does not answer.
     """
     view = founded(target.look())
     if finalize:

@@ -1,4 +1,4 @@
-"""`fusee dev`: an engine of one's own workflows, in the foreground."""
+"""`fusee dev`: run a standalone engine in the foreground during development."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 
 SLOW_FLUSH_US = 1_000
 REPLAY_S_MAX = 2.0
-"""How long the first lines wait for open runs to be replayed: only then is known who is held."""
+"""How long the startup banner waits for replay, which reveals the runs that are held."""
 _LOOK_AGAIN_S = 0.005
 
 
 class Opened(msgspec.Struct, frozen=True):
-    """What `fusee dev` has opened; also its JSON."""
+    """The contents of the startup banner, and of its JSON form."""
 
     version: str
     directory: str
@@ -56,15 +56,15 @@ class Opened(msgspec.Struct, frozen=True):
     default=10.0,
     show_default=True,
     metavar="SECONDS",
-    help="How long stopping waits for running step functions.",
+    help="How long to wait for running step functions when stopping.",
 )
 @click.option(
     "--reload",
     "reloads",
     is_flag=True,
-    help="Start anew whenever a Python file below the working directory changes.",
+    help="Restart whenever a Python file under the working directory changes.",
 )
-@click.option("--stop-fd", type=int, hidden=True, help="A pipe through which --reload asks.")
+@click.option("--stop-fd", type=int, hidden=True, help="The pipe for stop requests of --reload.")
 @output_option
 @click.pass_context
 def dev(
@@ -78,8 +78,8 @@ def dev(
 ) -> None:
     """Run the workflows ATTR of MODULE, a workflow or a list of them, until Ctrl-C.
 
-    Open runs of the directory go on. Ctrl-C or SIGTERM lets running step functions end; a
-    second one cuts them off, and they run again after the next start.
+    Open runs in the data directory resume. On Ctrl-C or SIGTERM, running step functions may finish.
+    A second signal interrupts them, and they run again after the next start.
     """
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
@@ -88,7 +88,7 @@ def dev(
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:
         engine = Engine.open(directory, workflows=workflows, drain=drain_s, on_stop="exit")
-    except ValueError as error:  # Two workflows of one name and version.
+    except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
@@ -100,7 +100,7 @@ def dev(
 
 
 async def _replayed(life: Runtime, asked: asyncio.Event) -> None:
-    """Wait until the runs that were open have been replayed, within reason."""
+    """Wait until the open runs have been replayed, for at most `REPLAY_S_MAX`."""
     until = time.monotonic() + REPLAY_S_MAX
     core = life.core
     while life.scheduler.has_stored_runs or any(map(_is_replaying, core.table.open_runs())):
@@ -132,7 +132,7 @@ def _opened(life: Runtime, directory: Path, workflows: list[Workflow[Any, Any]])
 
 
 def p50_text(p50_us: float) -> str:
-    """Return the median of a flush as `fusee disk-check` writes it."""
+    """Format the median flush latency as `fusee disk-check` does."""
     return f"{p50_us:.1f} µs" if p50_us < 1_000 else f"{p50_us / 1_000:.1f} ms"
 
 
@@ -145,11 +145,11 @@ def _print_opened(opened: Opened, output: str) -> None:
         print_tsv([name.upper() for name in values], [cells])
     else:
         click.echo(f"fusee {opened.version}  local {opened.directory} ({opened.method})")
-        slow = " — a slow disk; numbers from it say nothing about servers (fusee disk-check)"
+        slow = " — a slow disk; expect better timings on a server (fusee disk-check)"
         is_slow = opened.flush_p50_us > SLOW_FLUSH_US
         click.echo(f"flush p50 {p50_text(opened.flush_p50_us)}{slow if is_slow else ''}")
         names = " ".join(opened.workflows)
         counts = f"open runs {opened.open_runs}, held {opened.held_runs}"
         click.echo(f"workflows {names}      {counts}      pid {opened.pid}")
-    # Whoever reads a pipe waits for this; nothing else may follow for hours.
+    # Flush now: a script may be waiting for the banner, and no more output may follow for hours.
     sys.stdout.flush()

@@ -1,15 +1,15 @@
-"""`fusee dev --reload`: the workflows in a process of their own, started anew when code changes.
+"""`fusee dev --reload`: run the workflows in a child process, and restart it when code changes.
 
-    started ──(a file changes)── told to stop, as by Ctrl-C ──(it has ended)── started
-       └── could not load the code (2): waits for the next change
-       └── ended otherwise: so does this, with the same code
+When a file changes, the parent asks the child to stop, as Ctrl-C does, and then starts a new one.
+If the child cannot load the code (exit code 2), the parent waits for the next change. If the child
+exits for another reason, the parent exits with the same code.
 
-The other process hears of requests to stop through a pipe (stops.py), so it also stops in good
-order when this one is killed. One that does not stop is killed in the end, which loses nothing
-that was durable: code that blocks its loop is what one edits in such a session.
+Stop requests reach the child through a pipe (see `fusee.cli.stop_requests`), so it also shuts down
+cleanly if the parent is killed. A child that does not stop is eventually killed, since code under
+development may block the event loop. That loses no durable data.
 
 watchfiles only reports the changes. Its own `run_process` cannot drain an engine: on Ctrl-C it
-sends a second SIGINT, which cuts running steps off, and it kills the process after five seconds
+sends a second SIGINT, which interrupts running steps, and it kills the process after five seconds
 whatever `--drain` says. It also does not report the exit code.
 """
 
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
     Changes = AsyncIterator[set[tuple[object, str]]]
 
 KILL_AFTER_S = 5.0
-"""How much longer than a close may take the other process gets before it is killed."""
+"""The time that the child gets, beyond the longest normal shutdown, before it is killed."""
 KILL_REQUESTS = 3
-"""The so-manieth request to stop kills the other process, whatever it does."""
-_WORDS = ("stopping", "cutting off what runs; once more kills it")
+"""After this many stop requests, the child is killed at once."""
+_WORDS = ("stopping", "interrupting running steps; one more Ctrl-C kills the process")
 _DEBOUNCE_MS = 300
 _NAMES_MAX = 3
 
@@ -68,7 +68,7 @@ def run_reloading(arguments: Sequence[str], target: str, drain_s: float) -> int:
 
 
 def places_of(target: str) -> list[Path]:
-    """Return the directories whose files are watched: this one, and where the module lies."""
+    """Return the directories to watch: the working directory and the module's directory."""
     here = Path.cwd()
     name = split_target(target)[0].partition(".")[0]
     spec = None
@@ -82,7 +82,7 @@ def places_of(target: str) -> list[Path]:
 
 
 class _Reloader:
-    """One session: who watches, who runs, and who was asked to stop how often."""
+    """The parent's state: the file watcher, the current child and the count of stop requests."""
 
     def __init__(
         self, arguments: list[str], places: list[Path], changes: Changes, kill_after_s: float
@@ -98,7 +98,7 @@ class _Reloader:
         self._failure: BaseException | None = None
 
     async def run(self) -> int:
-        """Go on until told to stop, or until the other process ends by itself."""
+        """Restart the child after each change, until a stop request or until it exits by itself."""
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._on_request)
@@ -124,7 +124,7 @@ class _Reloader:
             await asyncio.wait([watching])
 
     async def _live(self) -> int:
-        """Start the other process and wait for its end; return its exit code."""
+        """Start a child, wait until it exits, and return its exit code."""
         self._has_changed = False
         self._news.clear()
         child = self._child = await _Child.start(self._arguments, self._kill_after_s)
@@ -135,7 +135,7 @@ class _Reloader:
             self._child = None
 
     def _act(self) -> None:
-        """Let the other process know what it has to know."""
+        """Pass pending stop requests and file changes on to the child."""
         if self._child is None:
             return
         if self._requests >= KILL_REQUESTS:
@@ -143,7 +143,7 @@ class _Reloader:
         if self._requests or self._has_changed:
             self._child.ask(max(1, self._requests))
 
-    # ------------------------------------------------------------ what happens
+    # ------------------------------------------------------------ events
 
     def _on_request(self) -> None:
         self._requests += 1
@@ -176,7 +176,7 @@ class _Child:
 
     @classmethod
     async def start(cls, arguments: Sequence[str], kill_after_s: float) -> _Child:
-        """Start it; it inherits what this process reads and prints."""
+        """Start the child. It inherits the standard streams."""
         reader, writer = os.pipe()
         try:
             process = await asyncio.create_subprocess_exec(
@@ -191,7 +191,7 @@ class _Child:
         return cls(process, writer, kill_after_s)
 
     def ask(self, requests: int) -> None:
-        """Ask it to stop, so many times in all; and kill it if it has not long after the first."""
+        """Raise the child's count of stop requests to `requests`, and start the kill timer."""
         if self._timer is None:
             loop = asyncio.get_running_loop()
             self._timer = loop.call_later(self._kill_after_s, self.kill)
@@ -202,14 +202,14 @@ class _Child:
                 os.write(self._pipe_fd, bytes(missing))
 
     def kill(self) -> None:
-        """End it at once, as a crash would."""
+        """Kill the child at once, as a crash would."""
         if self._process.returncode is None:
-            text = "did not stop and is killed; what it had not recorded runs again"
+            text = "did not stop and is killed; steps without a recorded result will run again"
             _say(f"pid {self._process.pid} {text}")
             self._process.kill()
 
     async def ended(self) -> int:
-        """Wait for its end; return its exit code, as a shell would tell it."""
+        """Wait until the child exits. Return its exit code, or 128 plus the signal's number."""
         code = await self._process.wait()
         if self._timer is not None:
             self._timer.cancel()

@@ -1,6 +1,6 @@
-"""One command for all runs of a query: each run is asked by itself, so many a second.
+"""Apply a command to every run that matches a query, one run at a time and at a limited rate.
 
-Whatever is cut off is finished by the same command again: what it does to a run twice is done once.
+The actions are idempotent, so repeating an interrupted command finishes the job.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
 
 
 class Bulk(NamedTuple):
-    """Options of a command that may go to many runs."""
+    """The options of a command that acts on all runs that match a query."""
 
     query: str
     pause_s: float
@@ -43,7 +43,8 @@ class Bulk(NamedTuple):
 
 
 def _query(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
-    # In a script: a variable that is not set, perhaps before an ORDER BY.
+    # An empty condition usually comes from an unset variable in a script, so it does not mean "all
+    # runs".
     if value is not None and parsed(value).where is None:
         raise click.BadParameter('it has no condition; for all runs write "run > 0"', ctx, param)
     return value
@@ -64,13 +65,14 @@ def _pause_s(ctx: click.Context, param: click.Parameter, value: str) -> float:
 
 
 def bulk_options(which: str) -> Callable[[F], F]:
-    """Return the options by which a command goes to all runs of a query; `which` for people."""
+    """Return a decorator that adds the bulk options. `which` describes the runs in the help."""
     options = (
         click.option(
             "--query",
             metavar="QUERY",
             callback=_query,
-            help=f"All {which} runs that match, and no ID. A time without an offset is in UTC.",
+            help=f"Act on all {which} runs that match, instead of on one ID. A time without an"
+            " offset is in UTC.",
         ),
         click.option(
             "--rate",
@@ -79,9 +81,11 @@ def bulk_options(which: str) -> Callable[[F], F]:
             default="50/s",
             show_default=True,
             callback=_pause_s,
-            help="With --query: how many runs a second.",
+            help="With --query: the number of runs to process per second.",
         ),
-        click.option("--yes", "is_agreed", is_flag=True, help="With --query: do not ask."),
+        click.option(
+            "--yes", "is_agreed", is_flag=True, help="With --query: do not ask for confirmation."
+        ),
     )
 
     def add(command: F) -> F:
@@ -101,11 +105,12 @@ def for_each(
     *,
     follows_chains: bool = False,
 ) -> int:
-    """Do something to all runs of a query, in its order; return to how many. Fails as `each`.
+    """Apply `act` to the runs that match a query, in the query's order. Return their number.
 
-    `follows_chains`: the query is of running runs, and `act` reaches the newest run of a chain by
-    any of its runs (CN-4). An ID has one running run at most, so that one is looked at again, and
-    `act` is given the listed one: if the two are not of one chain, the engine refuses.
+    Fails like `each`. Set `follows_chains` if the query selects running runs and `act` reaches the
+    newest run of a continue-as-new chain through any run of that chain (CN-4). An ID has at most
+    one running run, so that run is checked against the query again, while `act` gets the listed
+    run. If the two are not in the same chain, the engine refuses.
     """
 
     def nobody() -> Counted:
@@ -118,10 +123,11 @@ def for_each(
         return 0
     if not bulk.is_agreed and not sys.stdin.isatty():
         raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
-    # Listed before anybody is asked: what comes to match meanwhile was not agreed to.
+    # List the runs before the prompt: the user does not agree to runs that match only later.
     runs, still_matches = _chosen(target, bulk.query, follows_chains)
     if runs and not bulk.is_agreed:
-        still_matches(runs[0])  # That adds two conditions: if they are too many, nobody is asked.
+        # This adds two conditions. If the query becomes too long, fail before the prompt.
+        still_matches(runs[0])
         with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
             click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
@@ -132,11 +138,13 @@ def for_each(
 def _chosen(
     target: Target, query: str, follows_chains: bool
 ) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
-    """Return the runs of a query, and what says whether one of them still matches."""
-    # Else runs would grow too old for `started > now - 1h` while they wait for their turn.
+    """Return the matching runs, and a function that checks whether one of them still matches."""
+    # Fix the value of `now`, or runs would age out of `started > now - 1h` while they wait.
     search = as_of(parsed(query), time.time_ns() // 1000)
     runs: list[RunKey] = []
-    keys: dict[str, int] = {}  # The last run that has one may go: that is no mistake in the query.
+    # Remember each attribute's type: the query must stay valid after the last run with that
+    # attribute is deleted.
+    keys: dict[str, int] = {}
     for row in RunListPrinter(target, text_of(search)).rows(None):
         runs.append((row.id, row.ordinal))
         named = (name for name in row.attributes if name.lower() in query.lower())
@@ -147,7 +155,7 @@ def _chosen(
 
 
 def newest_of_each(runs: list[RunKey]) -> list[RunKey]:
-    """Return one run of each ID: who continues between two pages of a list may be on both."""
+    """Keep the newest run of each ID. A run that continues as new may be on two pages of a list."""
     newest = dict(sorted(runs))
     return [run for run in runs if newest[run[0]] == run[1]]
 
@@ -160,10 +168,11 @@ def each(
     still_matches: Callable[[T], bool] = lambda _: True,
     outdated: Container[str] = (),
 ) -> int:
-    """Do something to runs, which come with their names; return to how many.
+    """Apply `act` to each `(name, run)` pair. Return the number of runs that it succeeded for.
 
-    Those that refuse it are named, and then the command fails. One that is cut off says after how
-    many runs, and how to go on. A refusal of a kind in `outdated` means: it no longer matches.
+    Each refusal is printed, and the command fails at the end. If the command is interrupted, the
+    message says how many runs were done and how to resume. A refusal whose kind is in `outdated`
+    only means that the run no longer matches.
     """
     done = refused = skipped = 0
     where, due_s = "", time.monotonic()
@@ -188,7 +197,7 @@ def each(
                     raise
             where = ""
     except KeyboardInterrupt:
-        print_note(f"cut off after {done} runs{how_to_go_on}")
+        print_note(f"interrupted after {done} runs{how_to_go_on}")
         raise
     except Exception as error:
         failed = error if isinstance(error, CommandFailed) else failure_of(error)

@@ -44,7 +44,7 @@ from fusee.record.codec.exact import plain_payload
 
 @click.group()
 def runs() -> None:
-    """Start runs, look at them, send them messages, delete them."""
+    """Start, inspect, signal, query and delete runs."""
 
 
 for command in (start, list_, count, watch, tree, delete):
@@ -54,7 +54,9 @@ for command in (start, list_, count, watch, tree, delete):
 @runs.command("show")
 @run_argument
 @run_option
-@click.option("--journal", "with_journal", is_flag=True, help="All operations of the run.")
+@click.option(
+    "--journal", "with_journal", is_flag=True, help="Also list every operation of the run."
+)
 @target_options
 @output_option
 def show(
@@ -64,7 +66,7 @@ def show(
     target: Target,
     output: str,
 ) -> None:
-    """Show a run (ID or ID/N): its status, what it waits for, and with --journal all it did."""
+    """Show a run (ID or ID/N): its status, its result, and the operations that it waits for."""
     full_inputs = with_journal and output in (JSON, TSV)
     found = ask_of_run(
         target,
@@ -103,7 +105,8 @@ def show(
     "signal_id",
     type=SIGNAL_ID,
     metavar="SIGNAL_ID",
-    help="Makes a repeated signal the same signal. [default: a new one]",
+    help="The signal's ID. Repeating a signal with the same ID delivers it once. [default: a new"
+    " ID]",
 )
 @run_option
 @target_options
@@ -122,8 +125,10 @@ def signal(
 ) -> None:
     """Send signal NAME to a run, with a JSON value (@FILE reads it from a file, - from stdin).
 
-    Returns once the signal is durable, also when no process has the directory open: the run
-    sees it when one does. With --query it goes to all running runs that match, and there is no ID.
+    Returns once the signal is durable. If no process has the directory open, the run receives the
+    signal when one opens it. With --query, omit the ID: the signal goes to every running run that
+    matches.
+
     A signal that the run is not waiting for, or whose value has the wrong type, stays buffered; a
     warning then names what the run waits for.
     """
@@ -144,7 +149,7 @@ def signal(
 
     def send(run: tuple[str, int]) -> None:
         nonlocal sent
-        # A typo shows at the first run, early enough for Ctrl-C.
+        # Warn about the first run only. That shows a typo early enough for Ctrl-C.
         _send(target, SendSignal(run[0], name, payload, unique, run[1]), warns=sent == 0)
         sent += 1
 
@@ -153,7 +158,7 @@ def signal(
         Bulk(combined(query, "running", None), pause_s, is_agreed),
         f"send them signal {name!r}",
         send,
-        f"; to go on, repeat the command with --id {unique}, and no run gets the signal twice",
+        f"; to resume, repeat the command with --id {unique}, and no run gets the signal twice",
         follows_chains=True,
     )
     if output == JSON:
@@ -172,7 +177,7 @@ def _print_signalled(answer: Signalled, unique: str, output: str) -> None:
     else:
         click.echo("signalled (durable)")
     if answer.value_differs:
-        print_note(f"signal {unique} was known with another value, and that one stands")
+        print_note(f"signal {unique} was already sent with another value; the first value is kept")
 
 
 @runs.command("query")
@@ -190,7 +195,7 @@ def query(
     target: Target,
     output: str,
 ) -> None:
-    """Ask query NAME of a run, and print its answer.
+    """Send query NAME to a run, and print the answer.
 
     JSON is the query's input; @FILE reads it from a file, and - from stdin.
     """
@@ -212,10 +217,10 @@ def query(
 
 
 def _send(target: Target, request: SendSignal, *, warns: bool) -> Signalled:
-    """Send a signal. With `warns`, also tell if the run leaves it unread."""
+    """Send a signal. With `warns`, also warn if the run leaves it unread."""
     advice = (
-        f"the signal may or may not be durable. Repeat it with --id {request.signal_id}:"
-        " that is one signal, however often it is sent"
+        f"the signal may or may not be durable. Repeat it with --id {request.signal_id}: the run"
+        " will receive it only once"
     )
     offline: list[RunInfo] = []
     answer = target.change(

@@ -1,4 +1,4 @@
-"""`fusee runs delete`: runs that have ended, by their names or by a query."""
+"""`fusee runs delete`: delete finished runs, by ID or by query."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from fusee.search.expressions import Compare, Field, Not, narrowed, text_of
 if TYPE_CHECKING:
     pass
 
-_ADVICE = "the run may or may not be gone. Delete it again as ID/N: if it is, the command says so"
+_ADVICE = (
+    "the run may or may not have been deleted. Repeat the command with ID/N; it reports a run that"
+    " is already deleted"
+)
 
 
 @click.command("delete")
@@ -40,9 +43,9 @@ def delete(
     target: Target,
     output: str,
 ) -> None:
-    """Delete runs that have ended (ID or ID/N), with all that is known of them, for good.
+    """Permanently delete finished runs (ID or ID/N) and all their data.
 
-    Returns once that is durable. An ID without a number is its newest run.
+    Returns once the deletion is durable. An ID without a number means its newest run.
     """
     if bool(names) is (query is not None):
         ctx.fail("expected IDs, or --query")
@@ -75,7 +78,7 @@ def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, RunDel
 
 
 def _delete_all(target: Target, bulk: Bulk, output: str) -> None:
-    done = for_each(target, bulk, "delete them for good", lambda run: _delete(target, *run))
+    done = for_each(target, bulk, "delete them permanently", lambda run: _delete(target, *run))
     if output == JSON:
         print_json({"deleted": done})
     elif output == TSV:
@@ -100,4 +103,4 @@ def _print(gone: list[tuple[str, str, bool]], output: str) -> None:
     else:
         for name, number, was_there in gone:
             run = f"{visible(name)}/{number}"
-            click.echo(f"deleted {run}" if was_there else f"{run} was gone already")
+            click.echo(f"deleted {run}" if was_there else f"{run} was already deleted")

@@ -1,4 +1,4 @@
-"""`fusee runs list` and `count`: which runs there are."""
+"""`fusee runs list` and `fusee runs count`."""
 
 from __future__ import annotations
 
@@ -53,16 +53,16 @@ query_option = click.option(
     "--query",
     metavar="QUERY",
     default="",
-    help="Only runs that match, as \"Customer = 'anna' AND started > now - 2h\". A date or time"
-    " without an offset, such as '2026-06-02 14:00', is in UTC.",
+    help="Only runs that match, for example \"Customer = 'anna' AND started > now - 2h\". A date"
+    " or time without an offset, such as '2026-06-02 14:00', is in UTC.",
 )
 
 
 class RunListPrinter:
-    """Reads a list page by page, from the owner or from the files."""
+    """Reads a list of runs page by page, from the engine or from the files."""
 
     def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
-        """`keys` are those of `ListRequest`."""
+        """`keys` is passed on to `ListRequest`."""
         self._keys = keys or {}
         self._target = target
         self._query = query
@@ -72,11 +72,11 @@ class RunListPrinter:
 
     @property
     def reports(self) -> tuple[str, ...]:
-        """What an operator must see of files that were read."""
+        """Warnings for the operator about the files that were read."""
         return self._files.reports
 
     def rows(self, limit: int | None, cursor: str | None = None) -> Iterator[RunListRow]:
-        """Yield runs, at most `limit`; `cursor` is then where the list goes on."""
+        """Yield at most `limit` runs. Afterwards `self.cursor` points to the next page."""
         self.cursor = cursor
         while limit is None or limit > 0:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
@@ -101,7 +101,10 @@ def is_there(
     *,
     or_later: bool = False,
 ) -> bool:
-    """Return whether an ID has a run, or this one (`or_later`), that passes a condition."""
+    """Return whether an ID has a run that matches `where`.
+
+    With `ordinal`, only that run counts, or with `or_later` that run and later ones.
+    """
     tests = [Compare(Field("id"), "=", workflow_id)]
     if ordinal is not None:
         tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
@@ -109,7 +112,7 @@ def is_there(
 
 
 def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
-    """Return the first run of an ID behind this one that is kept, None if there is none."""
+    """Return the number of the ID's first retained run after `ordinal`, or None."""
     tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
     query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
     return next((row.ordinal for row in RunListPrinter(target, query).rows(1)), None)
@@ -123,7 +126,7 @@ def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
 @click.option("--workflow", type=TEXT, metavar="NAME[@VERSION]", help="Only runs of this workflow.")
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the first N.")
 @click.option(
-    "--cursor", type=TEXT, metavar="CURSOR", help="Go on where a list with --limit has ended."
+    "--cursor", type=TEXT, metavar="CURSOR", help="Continue a list that --limit cut short."
 )
 @target_options
 @output_option
@@ -136,7 +139,10 @@ def list_(
     target: Target,
     output: str,
 ) -> None:
-    """List runs, newest start first. `--status held` are running ones that cannot move."""
+    """List runs, most recently started first.
+
+    `--status held` selects running runs that cannot make progress.
+    """
     listing = RunListPrinter(target, combined(query, status, workflow))
     rows = list(listing.rows(limit, cursor))
     if output == JSON:
@@ -149,7 +155,7 @@ def list_(
     if not listing.is_live:
         print_files_notes(target.directory, listing.reports)
     if listing.cursor is not None:
-        print_note(f"there are more: --cursor {listing.cursor}")
+        print_note(f"there are more runs; continue with --cursor {listing.cursor}")
 
 
 @click.command("count")
@@ -157,7 +163,7 @@ def list_(
 @target_options
 @output_option
 def count(query: str, target: Target, output: str) -> None:
-    """Count runs; `--query "GROUP BY status"` says how many of each."""
+    """Count runs. `--query "GROUP BY status"` prints one count per status."""
     group = parsed(query).group
     files = Files(target.directory)
     found = target.ask(AskCount(query), Counted, lambda: files.count(query))
@@ -183,7 +189,7 @@ def count(query: str, target: Target, output: str) -> None:
 
 
 def parsed(query: str) -> Search:
-    """Return the tree of a query. Text that is none is wrong usage."""
+    """Parse a query, or fail with a usage error."""
     try:
         return parse(query)
     except BadQuery as error:
@@ -191,7 +197,7 @@ def parsed(query: str) -> Search:
 
 
 def combined(query: str, status: str | None, workflow: str | None) -> str:
-    """Return a query with what other options ask for."""
+    """Return `query` with the conditions of `--status` and `--workflow` added."""
     search = parsed(query)
     tests: list[Condition] = []
     if status == HELD:
@@ -232,9 +238,10 @@ def _iso(at: Any) -> str:
 
 
 def print_files_notes(directory: Path, reports: tuple[str, ...]) -> None:
-    """Say that an answer comes from files."""
+    """Print a note that the answer was read from the files, and any warnings about them."""
     print_note(
-        f"no process has {directory} open; read from its files, which do not say who is held"
+        f"no process has {directory} open; read from its files, which do not show whether a run is"
+        " held"
     )
     for report in reports:
         print_note(report)

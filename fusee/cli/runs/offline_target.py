@@ -1,4 +1,4 @@
-"""What commands do when no process has the directory open."""
+"""Serve `fusee runs` commands from the files, when no process has the directory open."""
 
 from __future__ import annotations
 
@@ -42,22 +42,22 @@ A = TypeVar("A")
 
 
 class FromFiles(msgspec.Struct, Generic[A], frozen=True):
-    """An answer read from files, and what an operator must see of them."""
+    """An answer that was read from the files, with warnings about them for the operator."""
 
     answer: A
     reports: tuple[str, ...]
 
 
 class Files:
-    """Finds runs of a directory that nobody has open.
+    """Lists and counts the runs of a closed directory.
 
-    Which runs are held is for an owner to say.
+    Only a running engine knows which runs are held.
     """
 
     def __init__(self, directory: Path) -> None:
         self._directory = OfflineDirectory(directory)
         self.reports: tuple[str, ...] = ()
-        """What an operator must see of the files."""
+        """Warnings for the operator about the files."""
 
     def find(self, wanted: ListRequest) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
@@ -80,7 +80,7 @@ class Files:
 def show_files(
     directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
 ) -> FromFiles[Shown]:
-    """Show a run of a directory that nobody has open. Raises `RunNotFound`."""
+    """Describe a run of a closed directory. Raises `RunNotFound`."""
     return _look(
         directory,
         workflow_id,
@@ -90,7 +90,7 @@ def show_files(
 
 
 def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[Grown]:
-    """Show what a run of such a directory is linked with. Raises `RunNotFound`."""
+    """Return the tree of runs linked to a run of a closed directory. Raises `RunNotFound`."""
     return _look(directory, workflow_id, ordinal, _grown)
 
 
@@ -145,8 +145,12 @@ def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
 
 def _opened(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
     if read_superblock(directory).is_of_group:
-        raise CommandFailed(ExitCode.REFUSED, "only its group can change the runs of a replica")
-    # Without a socket: who asks this short-lived owner for more than it knows would be misled.
+        raise CommandFailed(
+            ExitCode.REFUSED,
+            "this directory belongs to a replica; only its group can change its runs",
+        )
+    # No admin socket: this short-lived engine has no workflows, so its answers would mislead other
+    # commands.
     engine = Engine(functools.partial(assemble_directory, directory), Registry(()), has_admin=False)
 
     async def carry() -> A:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from fusee.cli.group_target import GroupTarget
 
 PROBE_S = 2.0
-"""How long a replica may take to show that it is alive, before the next one is tried."""
+"""How long a replica may take to answer a status probe before the next one is tried."""
 
 
 def ask_replicas(group: GroupTarget, request: Request, timeout_s: float, changes: bool) -> Answer:
@@ -43,7 +43,7 @@ async def _ask_in_turn(
     addresses = list(group.seeds)
     unreachable: list[Reply | NoReply] = []
     declined: list[str] = []
-    for address in addresses:  # The replicas that answer add the other members.
+    for address in addresses:  # The list grows as replicas report the other members.
         is_sent = False
         try:
             standing = await ask(address, GetStatus(), group.tls, min(PROBE_S, timeout_s))
@@ -67,7 +67,7 @@ async def _ask_in_turn(
     if not declined:
         raise nobody_answers(unreachable)
     lines = "".join(f"\n  {line}" for line in declined)
-    raise CommandFailed(ExitCode.UNAVAILABLE, f"no replica takes requests about runs now{lines}")
+    raise CommandFailed(ExitCode.UNAVAILABLE, f"no replica accepts requests about runs now{lines}")
 
 
 def _decoded(reply: RunsAnswer, changes: bool) -> Answer:
@@ -75,14 +75,16 @@ def _decoded(reply: RunsAnswer, changes: bool) -> Answer:
         return decode_answer(reply.body)
     except BadFrame as bad:
         code = ExitCode.UNKNOWN if changes else ExitCode.UNAVAILABLE
-        text = f"the answer is not understood ({bad}); use the release that the replicas run"
+        text = f"cannot decode the answer ({bad}); use the release that the replicas run"
         raise CommandFailed(code, text) from None
 
 
 def _refusal(reply: object) -> Refused:
-    """Return why a replica has not passed the request to its engine."""
+    """Return the reason why a replica did not pass the request to its engine."""
     if isinstance(reply, RequestRefusal) and reply.reason == RequestRefusalReason.FAILED:
         return Refused(RefusalKind.STOPPED, reply.text)
     if isinstance(reply, RequestRefusal) and reply.reason != RequestRefusalReason.NOT_UNDERSTOOD:
         return Refused(RefusalKind.CLOSING, reply.text)
-    return Refused(RefusalKind.CLOSING, "its release takes no `runs --seed`; use --dir on its host")
+    return Refused(
+        RefusalKind.CLOSING, "its release does not support `runs --seed`; use --dir on its host"
+    )

@@ -1,7 +1,7 @@
-"""`ID/N`: a run as commands print it, taken as an argument.
+"""Resolve an argument of the form `ID/N`, which is how commands print a run.
 
-IDs may hold slashes, so `order/5` is an ID or run 5 of `order`. What is there decides; where both
-are, a person has to.
+An ID may contain slashes, so `order/5` is either an ID or run 5 of the ID `order`. The one that
+exists is used. If both exist, the user must choose with `--run`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)
 def ask_of_run(
     target: Target, text: str, ordinal: int | None, ask: Callable[[str, int | None], T]
 ) -> T:
-    """Return what `ask` does for the ID and ordinal that a text means."""
+    """Resolve `text` to an ID and a run number, and return the result of `ask` for them."""
     match = _RUN.fullmatch(text)
     if ordinal is not None or match is None:
         return ask(text, ordinal)
@@ -39,7 +39,7 @@ def ask_of_run(
     elif is_there(target, text):
         raise CommandFailed(
             ExitCode.USAGE,
-            f"{text!r} is an ID, and run {number} of the ID {workflow_id!r} as well: say which run"
-            " of which ID with --run",
+            f"ambiguous: {text!r} is an ID, and also run {number} of the ID {workflow_id!r}; give"
+            " the ID and select the run with --run",
         )
     return ask(workflow_id, number)

@@ -1,4 +1,4 @@
-"""One run as people read it: what it is, what it waits for, what its code has called."""
+"""Format one run for display: its status, its pending operations and its journal."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def _of(count: int, most: int | None) -> str:
 
 
 def journal_cells(entry: JournalEntry) -> tuple[str, ...]:
-    """Return an operation for machines: times in ISO form, durations in microseconds."""
+    """Format an operation for scripts, with ISO times and durations in microseconds."""
     return (
         str(entry.position),
         entry.kind,

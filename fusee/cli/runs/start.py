@@ -32,20 +32,20 @@ if TYPE_CHECKING:
     type=click.Choice(get_args(OnConflict)),
     default="fail",
     show_default=True,
-    help="What to do if a run of the ID is open.",
+    help="What to do if the ID has an open run.",
 )
 @click.option(
     "--reuse",
     type=click.Choice(get_args(Reuse)),
     default="allow_failed_only",
     show_default=True,
-    help="What to do if a run of the ID has ended.",
+    help="Whether to start a new run if the ID has a finished one.",
 )
 @click.option(
     "--request-id",
     type=SIGNAL_ID,
     metavar="REQUEST_ID",
-    help="Makes a repeated start the same start. [default: a new one]",
+    help="The request's ID. Repeating a start with the same ID starts one run. [default: a new ID]",
 )
 @target_options
 @output_option
@@ -61,18 +61,18 @@ def start(
     target: Target,
     output: str,
 ) -> None:
-    """Start a run of WORKFLOW, by default of its newest version; return once that is durable.
+    """Start a run of WORKFLOW, and return once the start is durable.
 
-    JSON is an object with the workflow's arguments by name, such as '{"order": {"qty": 2}}'.
-    @FILE reads it from a file, and - from stdin. The engine first checks it against the workflow's
-    types.
+    Without a version, the newest one is used. JSON is an object with the workflow's arguments by
+    name, such as '{"order": {"qty": 2}}'. @FILE reads it from a file, and - from stdin. The engine
+    first checks it against the workflow's types.
     """
 
     def no_owner() -> NoReturn:
         raise CommandFailed(
             ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and only the workflow's code can check a"
-            " start: start your application or `fusee run`, or name a replica with --seed",
+            f"no process has {target.directory} open, and the workflow's code is needed to check"
+            " the arguments: start your application or `fusee run`, or name a replica with --seed",
         )
 
     name, _, version = workflow.partition("@")
@@ -109,7 +109,7 @@ def start(
         verb = "started" if began.started_by_me else "found"
         click.echo(f"{verb} {visible(workflow_id)}/{began.ordinal} (durable)")
     if began.input_differs:
-        print_note("that run has other arguments than those given")
+        print_note("the existing run was started with different arguments")
 
 
 def _with_flags(message: str) -> str:

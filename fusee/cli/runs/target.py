@@ -1,7 +1,8 @@
-"""Whom `fusee runs` asks: a group, the process that has a directory open, or else its files.
+"""Route a `fusee runs` request to a group, to the directory's owner, or to the files.
 
-Between two looks a process may open or close the directory. What was refused because of that
-changed nothing, so the command looks again, for a few seconds.
+The owner is the process that has the directory open. A process may open or close the directory
+while a command runs. A request that fails for that reason has changed nothing, so the command
+retries it for a few seconds.
 """
 
 from __future__ import annotations
@@ -34,12 +35,12 @@ _LOOK_AGAIN_S = 0.05
 
 
 class Target(msgspec.Struct, frozen=True):
-    """A directory or a group, and how long its engine may take."""
+    """The directory or group that receives a request, and the request's timeout."""
 
     directory: Path
     timeout_s: float
     group: GroupTarget | None = None
-    """If set, its replicas are asked, and the directory is not."""
+    """If set, requests go to this group's replicas instead of the directory."""
 
     def ask(
         self,
@@ -76,7 +77,7 @@ class Target(msgspec.Struct, frozen=True):
     def change(
         self, request: Request, expected: type[A], otherwise: Callable[[], A], advice: str
     ) -> A:
-        """Ask for a change. Where nobody knows whether it was made, the error has the advice."""
+        """Send a request that writes. If its outcome is unknown, add `advice` to the error."""
         try:
             return self.ask(request, expected, otherwise, changes=True)
         except Exception as error:
@@ -108,7 +109,7 @@ class Target(msgspec.Struct, frozen=True):
 
 
 def target_options(command: F) -> F:
-    """Give a command the options that say whom it asks, as `target`."""
+    """Add the options that select a directory or group, and pass the result as `target`."""
 
     @functools.wraps(command)
     def run(
@@ -121,7 +122,10 @@ def target_options(command: F) -> F:
 
 def _checked(answer: Answer, expected: type[A]) -> A:
     if not isinstance(answer, expected):
-        text = f"the owner answered with {type(answer).__name__}; is it another version?"
+        text = (
+            f"the engine answered with {type(answer).__name__}; use the Fusee release that the"
+            " engine runs"
+        )
         raise OwnerLost(text, was_sent=True)
     return answer
 
@@ -131,5 +135,5 @@ def _silent(directory: Path, holder: LockHolder) -> CommandFailed:
     return CommandFailed(
         ExitCode.UNAVAILABLE,
         f"{directory} is open in process {holder.pid} on {holder.host}{since}, which does not"
-        " listen at owner.sock: it is being opened or closed, or its log says why it does not",
+        " listen at owner.sock. It may be starting or stopping; otherwise see its log",
     )

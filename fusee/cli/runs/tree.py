@@ -1,4 +1,4 @@
-"""`fusee runs tree`: a run with the runs that it is linked with."""
+"""`fusee runs tree`: show a run and the runs that are linked to it."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 @target_options
 @output_option
 def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
-    """Show a run (ID or ID/N) with the runs that it continues, and those it has signalled."""
+    """Show a run (ID or ID/N), the runs that it continues, and the runs that it has signalled."""
     found = ask_of_run(
         target,
         workflow_id,
@@ -58,7 +58,10 @@ def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> 
     if not isinstance(found, Grown):
         print_files_notes(target.directory, found.reports)
     if grown.is_cut:
-        print_note(f"there are more than these {len(branches)} runs; ask for one of them")
+        print_note(
+            f"there are more than these {len(branches)} runs; run this command on one of them to"
+            " see more"
+        )
 
 
 def _cells(branch: Branch) -> tuple[str, str, str, str]:
@@ -71,10 +74,10 @@ def _cells(branch: Branch) -> tuple[str, str, str, str]:
 
 
 def drawn(depths: Sequence[int]) -> list[str]:
-    """Return what stands before each line of a tree, whose lines have these depths."""
+    """Return the tree-drawing prefix of each line, given the depth of each line."""
     drawn: list[str] = []
     goes_on: list[bool] = []
-    """By depth, whether another line of it follows under the same one."""
+    """For each depth, whether a sibling follows."""
     for depth in reversed(depths):
         del goes_on[depth + 1 :]
         goes_on += [False] * (depth + 1 - len(goes_on))

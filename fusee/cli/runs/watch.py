@@ -1,4 +1,4 @@
-"""`fusee runs watch`: what becomes of one run."""
+"""`fusee runs watch`: follow one run until it ends."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from fusee.engine.describe import PendingOperation, RunInfo, RunStatus
     default=1.0,
     show_default=True,
     metavar="SECONDS",
-    help="How often to look.",
+    help="The polling interval.",
 )
 @target_options
 @output_option
@@ -44,10 +44,10 @@ def watch(
     target: Target,
     output: str,
 ) -> None:
-    """Print a line whenever a run has moved, until it has ended, or the last that continues it.
+    """Print a line whenever a run (ID or ID/N) makes progress, until it ends.
 
-    The run is ID or ID/N. Ends with 0 when it has completed, and with 1 when it has ended in any
-    other way.
+    If the run continues as new, the command follows the next run. Exits with 0 if the last run
+    completed, and with 1 if it ended in any other way.
     """
 
     look = partial(_look, target)
@@ -71,18 +71,19 @@ def watch(
                 raise click.exceptions.Exit(ExitCode.FAILED)
             return
         time.sleep(period_s)
-        info = look(info.id, info.ordinal)  # A later run of the ID is another one.
+        info = look(info.id, info.ordinal)  # Do not follow an unrelated, later run of the ID.
 
 
 def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
-    """Return a run, or where that is gone the first of those that continue it (CN-4)."""
+    """Describe a run or, if it was deleted, the first retained run that continues it (CN-4)."""
     try:
         return _ask(target, name, ordinal)
     except CommandFailed as gone:
         if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
             raise
         behind = _first_behind(target, name, ordinal)
-        # A chain has no holes. An engine of an earlier release names only the run before.
+        # The run numbers of a chain are consecutive. An older release reports only the previous
+        # run.
         first = None if behind is None else behind.first_of_chain or behind.continues
         if behind is None or first is None or first > ordinal:
             raise
@@ -91,7 +92,7 @@ def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
 
 
 def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
-    """Return the next run that is kept; retention may take one between the list and the look."""
+    """Describe the next retained run. Retention may delete a run just after it was listed."""
     while (kept := kept_behind(target, name, ordinal)) is not None:
         try:
             return _ask(target, name, kept)
@@ -108,7 +109,7 @@ def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:
-    """Say where a run is, in one line."""
+    """Return the run's name, status and what it waits for, as the cells of one line."""
     what = [_pending_text(op) for op in info.pending]
     waits = f"waits for {', '.join(what)}" if what else ""
     held = f"held ({info.held})" if info.held else ""
@@ -123,6 +124,6 @@ def _pending_text(op: PendingOperation) -> str:
 def _nobody(directory: Path) -> Shown:
     raise CommandFailed(
         ExitCode.UNAVAILABLE,
-        f"no process has {directory} open, so no run moves: start your application, or look at the"
-        " run with `fusee runs show`",
+        f"no process has {directory} open, so no run makes progress: start your application, or"
+        " look at the run with `fusee runs show`",
     )

@@ -1,7 +1,6 @@
-"""Where chunks of checkpoints lie: each under its hash, so nothing else need be remembered of it.
+"""Store the chunks of checkpoints, each under its hash.
 
-Nothing is flushed. A chunk that a crash has lost or torn is no longer what it is called by, and
-counts as one that is not there.
+Nothing is flushed. A chunk that a crash has torn no longer matches its hash, and counts as missing.
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ LOGGER = logger("fusee")
 
 
 class Chunks(Protocol):
-    """Some chunks, by their blake2b-128."""
+    """A set of chunks, addressed by their BLAKE2b-128 hashes."""
 
     def put(self, data: bytes) -> bytes:
-        """Keep a chunk; return its hash."""
+        """Store a chunk and return its hash."""
         ...
 
     def get(self, known: bytes) -> bytes | None:
@@ -30,12 +29,12 @@ class Chunks(Protocol):
         ...
 
     def keep(self, chunks: Collection[bytes]) -> None:
-        """Remove all but these."""
+        """Remove all chunks except these."""
         ...
 
 
 class ChunkFiles:
-    """A file a chunk, in a directory that is there only while it holds something."""
+    """One file per chunk, in a directory that exists only while it has chunks."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -52,11 +51,11 @@ class ChunkFiles:
         try:
             data = (self._directory / known.hex()).read_bytes()
         except OSError:
-            return None  # Not there, or not to be had: another replica may have it.
+            return None  # Missing or unreadable; another replica may have it.
         return data if hash128(data) == known else None
 
     def keep(self, chunks: Collection[bytes]) -> None:
-        """Remove all but these."""
+        """Remove all chunks except these."""
         names = {known.hex() for known in chunks}
         try:
             if not self._directory.exists():
@@ -67,4 +66,6 @@ class ChunkFiles:
             if not names:
                 self._directory.rmdir()
         except OSError as error:
-            LOGGER.warning("what is of no use in %s stays for now: %s", self._directory, error)
+            LOGGER.warning(
+                "cannot remove the obsolete checkpoint chunks in %s: %s", self._directory, error
+            )

@@ -1,13 +1,12 @@
-"""A store as chunks that travel, and a store made of chunks (consensus.md 13).
+"""Export a run store as chunks of about 1 MiB, and build a store from such chunks.
 
-    state, runs in order of their numbers, what is left of deleted ones      cut at about 1 MiB
+The chunks hold the state, then the runs in order of their numbers, then the rows of deleted IDs.
+Replicas that have applied the same batches produce identical chunks, because nothing in them
+depends on transaction boundaries. A run is split only if its journal is larger than a chunk.
 
-Replicas that have applied the same batches cut the same chunks: nothing in them tells how a store
-came to be. A chunk ends with a run, unless a journal alone is larger than one.
-
-What is read must be of one moment, so the connection is in a read transaction (`BEGIN`, then the
-first look) that began between two transactions of the store. That goes on meanwhile, and its WAL
-grows until the end.
+The export needs a consistent snapshot, so its connection must be in a read transaction (`BEGIN`
+followed by a read). The store keeps applying batches meanwhile, and its WAL grows until the export
+ends.
 """
 
 from __future__ import annotations
@@ -44,16 +43,16 @@ if TYPE_CHECKING:
 
 CHUNK_BYTES = 1 * MIB
 _ROW_BYTES = 256
-"""What a row counts beside its journal. Replicas must agree on it."""
+"""The size that a row counts for, apart from its journal. Replicas must agree on it."""
 _PAGE_ROWS = 500
 
 
 class Chunk(msgspec.Struct, array_like=True, gc=False):
-    """Some rows. The first chunk says where the store is."""
+    """A part of a store's rows. Only the first chunk has `state`."""
 
     state: StoreState | None = None
     runs: list[tuple[RunRow, int, bytes]] = []
-    """With the turns of the journal, or a piece of them, and where in it that begins."""
+    """Each row with a piece of its journal, preceded by the piece's offset."""
     gone: list[GoneRow] = []
 
 
@@ -62,12 +61,12 @@ _decode = msgspec.msgpack.Decoder(Chunk).decode
 
 
 def content_id(state: StoreState) -> bytes:
-    """Return what stores of the same schema with the same rows at the same batch share."""
+    """Return a hash that is equal for stores with the same schema, rows and last batch."""
     return hash128(_encode((SCHEMA_VERSION, state)))
 
 
 def checkpoint_at(state: StoreState) -> Checkpoint:
-    """Return the checkpoint that a store is."""
+    """Return the checkpoint that identifies a store in this state."""
     return Checkpoint(state.applied_op, state.applied_hash, content_id(state), state.ts_us)
 
 
@@ -90,7 +89,7 @@ def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
 
 
 def only(data: bytes, keys: Collection[RunKey]) -> bytes:
-    """Return a chunk without other runs, and without what is left of other IDs."""
+    """Return the chunk reduced to the runs in `keys` and the deleted rows of their IDs."""
     chunk = _decode(data)
     hashes = {hash_of_id(workflow_id) for workflow_id, _ in keys}
     runs = [run for run in chunk.runs if (run[0].id, run[0].ordinal) in keys]
@@ -107,27 +106,27 @@ def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
 
 
 class Builder:
-    """Makes a database of chunks, which come in order."""
+    """Builds a database from chunks, which must arrive in order."""
 
     def __init__(self, place: DatabaseLocation) -> None:
-        """`place` is empty."""
+        """`place` must be empty."""
         self._place = place
         self._database: Database | None = None
         self._content = self._open_count = 0
         self._rest: tuple[RunRow, int, int] | None = None
-        """A run whose journal is not whole yet, how much of it is there, and its checksum."""
+        """A run whose journal is incomplete, with the bytes so far and their checksum."""
 
     def add(self, data: bytes) -> None:
-        """Take the next chunk. Raises `RunStoreDamaged` for what `read_chunks` does not make."""
+        """Add the next chunk. Raises `RunStoreDamaged` if `read_chunks` cannot have produced it."""
         try:
             chunk = _decode(data)
         except msgspec.MsgspecError as error:
-            raise RunStoreDamaged(f"this is no chunk of a run store: {error}") from None
+            raise RunStoreDamaged(f"this is not a chunk of a run store: {error}") from None
         if (chunk.state is None) is (self._database is None):
-            raise RunStoreDamaged("the chunks of a run store come in another order")
+            raise RunStoreDamaged("the chunks of a run store are out of order")
         if chunk.state is not None:
-            # Nobody misses a half-made store, so it is written once, and flushed at its end.
-            # It never has a WAL: SQLite does not flush the removal of one (RS-28).
+            # A half-built store is disposable, so it is flushed only at the end. It has no WAL,
+            # because SQLite does not flush the removal of one (RS-28).
             self._database = create_database(self._place.connect(), chunk.state, has_wal=False)
             self._database.connection.execute("PRAGMA synchronous = OFF")
         assert self._database is not None
@@ -158,7 +157,7 @@ class Builder:
         return Change(row, digest, start, piece)
 
     def finish(self) -> Database:
-        """Return the database, durable. Its `content_id` says whether it is what was wanted."""
+        """Flush and return the database. The caller must verify its `content_id`."""
         if self._database is None or self._rest is not None:
             raise RunStoreDamaged("chunks of the run store are missing")
         database = self._database

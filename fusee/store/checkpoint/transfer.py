@@ -1,10 +1,11 @@
-"""Checkpoints of one replica's run store: given to others as chunks, and taken from them.
+"""Send checkpoints of the run store to other replicas as chunks, and receive theirs.
 
-    asked for one ──> "mark the log" ──> the store comes to the mark ──> a snapshot ──> chunks
-    chunks of another replica ──> a database beside the one in force ──> the superblock names it
+Sending: when a replica asks for a checkpoint, the donor requests a mark in the log. When its store
+reaches the mark, it takes a snapshot and cuts that into chunks. Receiving: the chunks are built
+into a new database next to the active one, and then the superblock switches to it.
 
-Nobody asks for most checkpoints, so none is copied in advance. Who asks for one that is over is
-offered a later one by the protocol, and the mark that was asked for makes that.
+Most checkpoints are never requested, so none is copied in advance. A replica that asks for one that
+has passed is offered the later one that the requested mark produces.
 """
 
 from __future__ import annotations
@@ -34,16 +35,16 @@ T = TypeVar("T")
 LOGGER = logger("fusee")
 ROOM_LOOK_S = 1.0
 CHUNKS_MAX = (WIRE_FRAME_BYTES_MAX - KIB) // 18
-"""The hashes of a checkpoint's chunks travel in one frame, where each takes 18 bytes."""
+"""The hashes of a checkpoint's chunks must fit in one frame, at 18 bytes each."""
 _SIZE = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
 
 
 def _nobody(*_: object) -> None:
-    """Nobody listens."""
+    """The default callback, which does nothing."""
 
 
 class _Snapshot(NamedTuple):
-    """One of the stores, as it was at a checkpoint."""
+    """A read transaction that holds a store at a checkpoint."""
 
     checkpoint: Checkpoint
     store_op: int
@@ -51,46 +52,48 @@ class _Snapshot(NamedTuple):
 
 
 class CheckpointTransfer:
-    """Implements `node.store_line.Checkpoints`: one call after the other, on any thread.
+    """The store's side of checkpoint transfer. Implements the node's `CheckpointStore`.
 
-    Only `come_to_mark`, `stand_at` and `close` may be called beside them. What a full disk has no
-    room for waits: the log needs the rest of it.
+    Calls may come from any thread, but one at a time. Only `come_to_mark`, `stand_at` and `close`
+    may run concurrently with others. On a nearly full disk a transfer waits, because the log needs
+    the remaining space.
     """
 
     def __init__(self, stores: Stores, room_look_s: float = ROOM_LOOK_S) -> None:
-        """While the disk is full it is looked at every `room_look_s`."""
+        """While the disk is full, its free space is checked every `room_look_s` seconds."""
         self.want_mark: Callable[[], object] = _nobody
-        """Is told when `is_wanted` becomes true."""
+        """Called when `is_wanted` becomes true."""
         self.on_installed: Callable[[int], object] = _nobody
-        """Is told that another store is in force, and of which op."""
+        """Called with the checkpoint's op when a new store becomes active."""
         self.on_distrusted: Callable[[], object] = _nobody
-        """Is told that the store in force is wrong."""
+        """Called when a quorum disagrees with the active store's content."""
         self.on_damaged: Callable[[int], object] = _nobody
-        """Is told in which store damage was met (RS-13)."""
+        """Called with the `store_op` of a store in which damage was found (RS-13)."""
         self._stores = stores
         self._room_look_s = room_look_s
         self._is_short = False
-        """The disk had no room when it was last looked at; that is told once."""
+        """The disk was too full at the last check. The warning is logged only once."""
         self._lock = Lock()
-        """Of what is given. Held for moments only: the store waits for it at each mark."""
+        """Guards the exported state. Hold it briefly: the store waits for it at every mark."""
         self.is_wanted = False
-        """Any thread: somebody asked for a checkpoint, and the next mark makes it."""
+        """A replica wants a checkpoint, which the next mark makes. Any thread may read this.
+        """
         self._was_asked = False
-        """Whether somebody has asked for anything since the last mark."""
+        """Whether any replica has made a request since the last mark."""
         self._is_cutting = False
-        """A snapshot is being cut into chunks; the log may be marked more than once meanwhile."""
+        """A snapshot is being cut into chunks. Several marks may pass meanwhile."""
         self._snapshots: deque[_Snapshot] = deque()
         self._given = Checkpoint()
         self._hashes: tuple[bytes, ...] = ()
-        """Of the chunks of the one that can be given."""
+        """The chunk hashes of the checkpoint that is on offer."""
         self._taking: tuple[bytes, ...] = ()
         self._closed = Event()
         stores.given.keep(())
 
     def come_to_mark(self, checkpoint: Checkpoint, store_op: int) -> None:
-        """The store stands at a mark and was flushed. Called on its thread; it waits meanwhile."""
+        """Handle a mark at which the store was flushed. This blocks the store's thread."""
         with self._lock:
-            self._drop_snapshots()  # Whoever asked is gone, and the WAL grows.
+            self._drop_snapshots()  # The requester is gone, and a snapshot makes the WAL grow.
             was_asked, self._was_asked = self._was_asked or self._is_cutting, False
             is_wanted, self.is_wanted = self.is_wanted, False
             if not (is_wanted or was_asked):
@@ -100,14 +103,14 @@ class CheckpointTransfer:
             self.stand_at(checkpoint, store_op)
 
     def stand_at(self, checkpoint: Checkpoint, store_op: int) -> None:
-        """Be able to give the checkpoint at which the store stands, until the next mark."""
+        """Take a snapshot of the current checkpoint, and keep it until the next mark."""
         try:
             self._snapshots.append(_Snapshot(checkpoint, store_op, self._stores.snapshot(store_op)))
         except (OSError, sqlite3.Error) as error:
-            LOGGER.warning("no checkpoint can be given to other replicas now: %s", error)
+            LOGGER.warning("cannot take a snapshot of the run store for other replicas: %s", error)
 
     def close(self) -> None:
-        """Break off what is under way."""
+        """Abort any transfer in progress."""
         self._closed.set()
         with self._lock:
             self._drop_snapshots()
@@ -123,33 +126,32 @@ class CheckpointTransfer:
             yield item
 
     def _has_room(self, size_bytes: int = 0) -> bool:
-        """Whether the disk has room for so much, and for what the log may need."""
+        """Whether the disk has `size_bytes` free, in addition to the log's reserve."""
         needed_bytes = size_bytes + STORAGE_RESERVE_BYTES
         was_short, self._is_short = self._is_short, self._stores.free_bytes() < needed_bytes
         if self._is_short and not was_short:
             LOGGER.warning(
-                "a checkpoint on its way between replicas waits for room on this disk: it takes"
-                " %d MiB free",
+                "a checkpoint transfer is waiting for space on this disk: it needs %d MiB free",
                 needed_bytes // MIB,
             )
         return not self._is_short
 
-    # ------------------------------------------------------------ given to others
+    # ------------------------------------------------------------ sending
 
     def export_chunks(self, checkpoint: Checkpoint) -> tuple[bytes, ...] | None:
-        """Return the hashes of its chunks; None if it is over, or not ready yet."""
+        """Return a checkpoint's chunk hashes, or None if it has passed or is not ready yet."""
         self._was_asked = True
         if checkpoint != self._given:
             self._export()
         with self._lock:
-            # Who has no store asks for the checkpoint of op 0, which here stands for none.
+            # A replica without a store asks for op 0, which equals the empty default here.
             if checkpoint == self._given and self._hashes:
                 return self._hashes
         self._want_after(checkpoint)
         return None
 
     def _want_after(self, checkpoint: Checkpoint) -> None:
-        """Have a later one made unless there is one: whoever lacks this one is offered that."""
+        """Request a later checkpoint to offer instead of this one, unless one already exists."""
         if not (self.is_wanted or self._snapshots) and self._given.op <= checkpoint.op:
             self.is_wanted = True
             self.want_mark()
@@ -166,7 +168,8 @@ class CheckpointTransfer:
         with self._lock:
             self._is_cutting = False
             if hashes is None and not (self._snapshots or self._closed.is_set()):
-                # A group that is founded on it has no other one before this is taken.
+                # Keep the snapshot: a group that was created from it has no other until it has been
+                # transferred.
                 self._snapshots.append(newest)
                 return
             newest.connection.close()
@@ -175,7 +178,7 @@ class CheckpointTransfer:
             self._stores.given.keep(self._hashes)
 
     def _cut(self, connection: sqlite3.Connection, store_op: int) -> tuple[bytes, ...] | None:
-        """Return the hashes of a snapshot's chunks, () if it is of no use, None if not now."""
+        """Export a snapshot. Return its chunk hashes, () if it failed, or None to retry later."""
         put = self._stores.given.put
         try:
             (size_bytes,) = connection.execute(_SIZE).fetchone()
@@ -191,8 +194,8 @@ class CheckpointTransfer:
             return ()
         if len(hashes) > CHUNKS_MAX:
             LOGGER.error(
-                "the run store is too large to be given to another replica: it has %d chunks, and"
-                " %d travel. Delete runs that have ended",
+                "the run store is too large to transfer to another replica: it has %d chunks, and"
+                " the limit is %d. Delete finished runs",
                 len(hashes),
                 CHUNKS_MAX,
             )
@@ -200,43 +203,43 @@ class CheckpointTransfer:
         return hashes
 
     def read_chunk(self, checkpoint: Checkpoint, known: bytes) -> bytes | None:
-        """Return one of them."""
+        """Return the chunk with the hash `known`, or None if it is not available."""
         self._was_asked = True
         data = self._stores.given.get(known)
         if data is None and self._snapshots:
-            # Who has the hashes from another donor does not ask for them again.
+            # A replica that got the hashes from another donor does not request them again.
             self._export()
             data = self._stores.given.get(known)
         if data is None:
-            self._want_after(checkpoint)  # Its donor has ended, or its disk has lost it.
+            self._want_after(checkpoint)  # Its donor has stopped, or this disk lost it.
         return data
 
-    # ------------------------------------------------------------ taken from them
+    # ------------------------------------------------------------ receiving
 
     def collect(self, checkpoint: Checkpoint, chunks: tuple[bytes, ...]) -> frozenset[bytes]:
-        """Make ready to take these, and return those that are here already."""
+        """Prepare to receive `chunks`, and return those that are already here."""
         taken = self._stores.taken
         taken.keep(chunks)
         self._taking = chunks
         return frozenset(known for known in chunks if taken.get(known) is not None)
 
     def stage(self, known: bytes, data: bytes) -> None:
-        """Keep a chunk, as soon as there is room."""
+        """Store a received chunk, waiting for free space if necessary."""
         self._await_room()
         self._stores.taken.put(data)
 
     def build(self, checkpoint: Checkpoint) -> bytes:
-        """Make a store of the chunks, and read it back; return what it really holds."""
-        self._stores.remove(checkpoint.op)  # What a crash has left half made.
+        """Build a store from the chunks and verify it. Return its content ID, or `NO_HASH`."""
+        self._stores.remove(checkpoint.op)  # A crash may have left a half-built one.
         try:
             with closing(self._built(self._stores.place(checkpoint.op))) as database:
-                # What was written counts once it was read: it is cut into the same chunks.
+                # Verify by reading back: the new store must export the same chunks.
                 written = self._unless_closed(read_chunks(database.connection))
                 if tuple(map(hash128, written)) == self._taking:
                     return content_id(database.state)
-            raise RunStoreDamaged("what was made of its chunks is cut into others")
+            raise RunStoreDamaged("the store built from its chunks exports different chunks")
         except RunStoreDamaged as error:
-            LOGGER.warning("the checkpoint of another replica was of no use: %s", error)
+            LOGGER.warning("discarding an invalid checkpoint from another replica: %s", error)
             self._stores.remove(checkpoint.op)
             return NO_HASH
 
@@ -253,15 +256,15 @@ class CheckpointTransfer:
                 raise EngineStopped("the engine is closed")
 
     def distrust(self, checkpoint: Checkpoint) -> None:
-        """The store in force is outvoted."""
+        """Handle the news that a quorum of replicas disagrees with the active store."""
         LOGGER.error(
-            "at batch %d the run store holds something else than those of most replicas, so it is"
-            " taken from one of them. Check this disk",
+            "at batch %d the run store differs from those of most replicas, so it will be replaced"
+            " with one of theirs. Check this disk",
             checkpoint.op,
         )
         self.on_distrusted()
 
     def install(self, checkpoint: Checkpoint) -> None:
-        """The superblock names the store that was built."""
+        """Finish the transfer, after the superblock has switched to the new store."""
         self._stores.taken.keep(())
         self.on_installed(checkpoint.op)

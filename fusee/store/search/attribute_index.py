@@ -1,7 +1,7 @@
-"""Writes the table by which runs are found; what a run has stands in its own row.
+"""Maintain the `attributes` table, which indexes the search attributes in the rows of `runs`.
 
-Values are bound one by one and in many rows a statement: texts of numbers would lose the last bit
-of some, and `Total = 0.1` would find nothing.
+Values are bound as parameters, many rows per statement. Passing floats as text would lose the last
+bit of some, and `Total = 0.1` would find nothing.
 """
 
 from __future__ import annotations
@@ -34,11 +34,14 @@ END;
 CREATE INDEX runs_by_workflow ON runs (workflow);
 CREATE INDEX runs_closed ON runs (closed_us) WHERE closed_us > 0;
 """
-"""What lists need beside `runs`."""
+"""The table and indexes that only lists and counts need."""
 
 ROWS_AT_ONCE_MAX = 1_000
-"""A run may have 128 KiB of attributes, and SQLite takes no text over 1 GB, nor more than 32,766
-parameters in a statement."""
+"""The most rows per statement.
+
+A run may have 128 KiB of attributes, and SQLite accepts at most 1 GB of text and 32,766 parameters
+in a statement.
+"""
 _UPDATE = (
     "UPDATE runs SET search = json_extract(value, '$[1]') FROM json_each(?)"
     " WHERE runs.number = json_extract(value, '$[0]')"
@@ -63,7 +66,7 @@ def write_attributes(connection: sqlite3.Connection, changes: Sequence[Change]) 
 
 
 def bound_rows(runs: Sequence[RunRow]) -> Iterator[tuple[str, list[object]]]:
-    """Yield the rows that runs have in the table, some at a time: as SQL, and its parameters."""
+    """Yield the runs' attribute rows in groups, each as a VALUES clause and its parameters."""
     found = [value for row in runs if row.search for value in _values(row)]
     for first in range(0, len(found), ROWS_AT_ONCE_MAX):
         some = found[first : first + ROWS_AT_ONCE_MAX]

@@ -1,11 +1,11 @@
-"""Answers queries for runs from one store.
+"""Execute list and count queries against one store.
 
-A list goes through runs in its own order and stops when it is long enough. So it begins with the
-tests that an index knows: if few runs pass one of them, with these; else with those of an equality,
-which an index has in the order of lists; else with all, newest first. It looks before it chooses,
-since SQLite has no idea how many runs a customer has.
+A list scans runs in its sort order and stops when the page is full. The executor chooses where the
+scan starts, because SQLite has no statistics on attribute values. If an indexed condition matches
+few runs, it fetches and sorts those. Otherwise it uses an equality, whose index is already in list
+order, and failing that it scans all runs, newest first.
 
-Each answer is of one moment of the store. Belongs to one thread at a time.
+Each answer comes from one snapshot of the store. Use an executor from one thread at a time.
 """
 
 from __future__ import annotations
@@ -53,9 +53,9 @@ if TYPE_CHECKING:
     from fusee.search.expressions import Condition, Order, Search
 
 RARE_RUNS = 1_000
-"""Runs that are fetched and sorted in a few milliseconds."""
+"""A condition is selective below this many runs, which take milliseconds to fetch and sort."""
 KEYS_MAX = 1_000
-"""So many attributes are looked through for a name that is like a wrong one."""
+"""The most attribute names that are searched for a suggestion after a typo."""
 
 _COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields__, "checksum")))
 _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
@@ -69,13 +69,13 @@ _encode_json = msgspec.json.Encoder().encode
 
 
 class _Keys(Mapping[str, frozenset[AttributeKind]]):
-    """The attributes that some run has. Each look is a few steps down an index."""
+    """The attributes that any run has, with their kinds. Each look-up uses an index."""
 
     def __init__(self, connection: sqlite3.Connection, declared: Mapping[str, int]) -> None:
         self._execute = connection.execute
         self._declared = declared
         self.asked: dict[str, AttributeKind] = {}
-        """Those that were looked for, with one of their kinds."""
+        """The attributes that were looked up, each with one of its kinds."""
 
     def __getitem__(self, name: str) -> frozenset[AttributeKind]:
         found = self._execute(
@@ -102,7 +102,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
 
 
 class _Start(NamedTuple):
-    """Where a list begins to look: a SELECT of numbers."""
+    """The starting point of a scan: a SELECT of run numbers."""
 
     numbers: Sql
     is_rare: bool
@@ -119,7 +119,7 @@ class SearchExecutor:
         code: Sequence[tuple[str, str]] | None = None,
         on_damage: Callable[[], object] = lambda: None,
     ) -> None:
-        """`code`: the workflows that are registered, with their versions; None if nobody knows.
+        """`code` lists the registered workflows with their versions; None if they are unknown.
 
         `on_damage` is called when the database proves to be damaged (RS-13).
         """
@@ -132,10 +132,12 @@ class SearchExecutor:
     def find(self, wanted: ListRequest, held: Held, now_us: int) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
         if not 1 <= wanted.limit <= PAGE_RUNS_MAX:
-            raise BadQuery(f"a list comes in pages of 1 to {PAGE_RUNS_MAX} runs")
+            raise BadQuery(f"a page of a list has 1 to {PAGE_RUNS_MAX} runs")
         search = parse(wanted.query)
         if search.group is not None:
-            raise bad(wanted.query, search.group.at, "a list is not grouped; count runs instead")
+            raise bad(
+                wanted.query, search.group.at, "a list cannot use GROUP BY; count runs instead"
+            )
         cursor = None if wanted.cursor is None else read_cursor(wanted.cursor, search)
         declared = wanted.keys
         if cursor is not None:
@@ -162,7 +164,11 @@ class SearchExecutor:
         """Count runs. Raises `BadQuery`."""
         search = parse(wanted.query)
         if search.order is not None:
-            raise bad(wanted.query, search.order.field.at, "a count has no order; GROUP BY status")
+            raise bad(
+                wanted.query,
+                search.order.field.at,
+                "a count cannot use ORDER BY; remove it, or use GROUP BY",
+            )
         with self._one_moment():
             keys = _Keys(self._connection, wanted.keys)
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
@@ -170,7 +176,8 @@ class SearchExecutor:
             start = self._start(resolved.where)
             runs = Sql("runs") if start is None else _joined_source(start)
             if start is None and begins_at_number(resolved.where):
-                runs = Sql("runs NOT INDEXED")  # Else it would take a smaller index, and all of it.
+                # Otherwise SQLite would scan all of a smaller index.
+                runs = Sql("runs NOT INDEXED")
             if resolved.where is not None:
                 runs = sql("{} WHERE {}", runs, where(resolved.where))
             if search.group is None:
@@ -184,17 +191,17 @@ class SearchExecutor:
         return RunCount(total, counts)
 
     def break_off(self) -> None:
-        """End the present answer with an error. From any thread."""
+        """Interrupt the running query, which then raises. Any thread may call this."""
         self._connection.interrupt()
 
     def close(self) -> None:
-        """Answer nothing any more."""
-        with suppress(sqlite3.ProgrammingError):  # In memory it is the store's own, and closed.
-            # An interrupt lasts until the next statement, and would leave the WAL behind.
+        """Close the connection."""
+        with suppress(sqlite3.ProgrammingError):  # In memory, the store has already closed it.
+            # A pending interrupt lasts until the next statement, and would leave the WAL behind.
             self._connection.execute("SELECT 1")
         self._connection.close()
 
-    # ------------------------------------------------------------ inside
+    # ------------------------------------------------------------ internals
 
     @contextmanager
     def _one_moment(self) -> Generator[None]:
@@ -209,7 +216,7 @@ class SearchExecutor:
             raise unreadable(error) from error
 
     def _execute(self, statement: Sql) -> list[Any]:
-        if " held" in statement.text:  # The text has no words but ours.
+        if " held" in statement.text:  # Safe, because the SQL text never contains user input.
             pattern = (
                 f"WITH held (number, reason) AS {MATERIALIZED},"
                 f" code (workflow, version) AS {MATERIALIZED} {{}}"
@@ -219,7 +226,7 @@ class SearchExecutor:
         return self._connection.execute(*statement).fetchall()
 
     def _start(self, condition: Condition | None) -> _Start | None:
-        """Choose the test that a list begins with."""
+        """Choose the indexed condition from which the scan starts."""
         tests = condition.conditions if isinstance(condition, All) else (condition,)
         starts = [found for test in tests if test is not None and (found := numbers(test))]
         if not starts:
@@ -266,7 +273,7 @@ def _joined_source(start: _Start) -> Sql:
 def _legs(
     search: Search, start: _Start | None, keys: _Keys, cursor: Cursor | None
 ) -> Iterator[Sql]:
-    """Return the statements of a list, one behind the other: runs without a value come last."""
+    """Yield the statements that make up a list, in order. Runs without a sort value come last."""
     order = search.order
     if order is None or order.field.name == "started":
         is_descending = order is None or order.descending

@@ -1,7 +1,7 @@
-"""From a query to SQL. Values are parameters, always; so the text has only words of this module.
+"""Translate a query to SQL. Values are always parameters, so the text contains no user input.
 
-`Sql` is a piece of text with the parameters of its question marks, in order: pieces are put
-together by `sql`, and nothing else puts values and text side by side.
+`Sql` is a fragment of text with the parameters of its placeholders, in order. Only `sql` combines
+fragments.
 """
 
 from __future__ import annotations
@@ -59,22 +59,27 @@ def parameter(value: object) -> Sql:
 STATUSES = {
     "running" if status is Status.RUNNING else status.name.lower(): int(status) for status in Status
 }
-"""Words of the language, and what the store holds."""
+"""Maps the status names of the query language to the stored numbers."""
 
 HELD_RUNS = """
 SELECT runs.number, json_extract(value, '$[2]') FROM json_each(?) CROSS JOIN runs
 ON runs.id = json_extract(value, '$[0]') AND ordinal = json_extract(value, '$[1]') AND +status = 0
 """
-"""The table `held` (number, reason). Only an engine knows these runs, so they come along as JSON:
-[[id, ordinal, reason], ...]"""
+"""The table `held` (number, reason).
+
+Only the engine knows which runs are held, so they are passed as JSON: [[id, ordinal, reason], ...].
+"""
 CODE = "SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]') FROM json_each(?)"
-"""The table `code` (workflow, version), of JSON too. Where nobody knows what is registered that is
-null, which makes one row of NULLs: then it is false of no run that it is among them."""
+"""The table `code` (workflow, version) of registered workflows, also passed as JSON.
+
+If they are unknown, the JSON is null. That yields one row of NULLs, so no run counts as lacking
+code.
+"""
 _LACKS_CODE = (
     "(runs.status = 0 AND ((runs.workflow, runs.version) IN code) IS false"
     " AND runs.number NOT IN (SELECT number FROM held))"
 )
-"""A run is held that the engine does not know of: it is parked, and nobody has asked for it."""
+"""Matches a run without registered code that is parked, so that the engine has not held it yet."""
 _NO_CODE = f"'{NO_CODE}'"
 _WITHOUT_CODE = f"SELECT number FROM runs WHERE {_LACKS_CODE}"
 WHY_HELD = (
@@ -96,8 +101,11 @@ _FIRST_SINCE = f"""(
         FROM half WHERE low < high
     ) SELECT low FROM half WHERE low = high
 )"""
-"""The first run that began at a moment or later. Numbers and moments rise together (FR-1), so
-halving finds it, and runs need no index by their start."""
+"""The number of the first run that started at or after a given time.
+
+Numbers and start times rise together (FR-1), so a binary search finds it without an index on the
+start time.
+"""
 
 _COLUMNS = {
     "id": "runs.id",
@@ -110,7 +118,7 @@ _INDEXED = ("id", "workflow", "status")
 
 
 def where(condition: Condition) -> Sql:
-    """Return what is true of a row of `runs` that is wanted; never NULL."""
+    """Return the SQL condition on a row of `runs`. It never evaluates to NULL."""
     match condition:
         case Not(inner):
             return sql("NOT {}", where(inner))
@@ -123,14 +131,14 @@ def where(condition: Condition) -> Sql:
 
 
 def _alternative(condition: Condition) -> Sql:
-    """Return one side of an OR. An AND needs no parentheses there, which take room as well."""
+    """Return one operand of an OR. An AND needs no parentheses there, which saves parser stack."""
     if isinstance(condition, All):
         return _chain(" AND ", condition.conditions, where)
     return where(condition)
 
 
 def _chain(word: str, conditions: Iterable[Condition], said: Callable[[Condition], Sql]) -> Sql:
-    """Put the largest first: SQLite's parser has 100 places, and keeps there what came before."""
+    """Join conditions, largest first: earlier ones occupy SQLite's parser stack of 100 entries."""
     return joined(word, map(said, sorted(conditions, key=_size, reverse=True)))
 
 
@@ -141,10 +149,10 @@ def _size(condition: Condition) -> int:
 
 
 def numbers(condition: Condition) -> tuple[Sql, bool] | None:
-    """Return a SELECT of all runs that may pass, by an index, None where there is no index.
+    """Return an indexed SELECT of the candidates for a condition, or None if no index applies.
 
-    Some may not, and some may come twice. The second value says whether they come once, and in the
-    order of their numbers.
+    The candidates may include duplicates and runs that do not match. The second value is true if
+    they are unique and in order of their numbers.
     """
     match condition:
         case All(conditions):
@@ -164,7 +172,7 @@ def numbers(condition: Condition) -> tuple[Sql, bool] | None:
 
 
 def begins_at_number(condition: Condition | None) -> bool:
-    """Return whether only runs from one number on, or up to one, can pass."""
+    """Return whether the condition limits the start time, and thus the range of run numbers."""
     if isinstance(condition, All):
         return any(map(begins_at_number, condition.conditions))
     return isinstance(condition, Compare | Between | Among) and condition.field.name == "started"
@@ -191,7 +199,7 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     return sql("SELECT number FROM attributes WHERE {}", _attribute(condition)), is_equal
 
 
-# ---------------------------------------------------------------- one test
+# ---------------------------------------------------------------- single tests
 
 
 def _row_test(test: Test) -> Sql:
@@ -233,7 +241,7 @@ def _attribute(test: Test) -> Sql:
 
 
 def _stored(test: Test) -> Test:
-    """Return a test of a status with its numbers in place of words."""
+    """Replace the status names in a test with their stored numbers."""
     if test.field.name != "status":
         return test
     match test:
@@ -258,22 +266,22 @@ def _compared(column: str, test: Test) -> Sql:
         case StartsWith(_, prefix):
             return _starts(column, prefix)
         case IsNull():
-            raise AssertionError("what compares has a value")
+            raise AssertionError("a comparison needs a value")
 
 
 def _starts(column: str, prefix: str) -> Sql:
-    """Compare with the first text behind all that begin so, for an index knows no prefixes."""
+    """Express a prefix test as a range, which an index can serve."""
     from_it = sql(f"{column} >= {{}}", parameter(prefix))
     stem = prefix.rstrip(chr(0x10FFFF))
     if not stem:
         return from_it
     last = ord(stem[-1]) + 1
-    behind = stem[:-1] + chr(0xE000 if last == 0xD800 else last)  # Surrogates are no characters.
+    behind = stem[:-1] + chr(0xE000 if last == 0xD800 else last)  # Skip surrogates.
     return sql(f"({{}} AND {column} < {{}})", from_it, parameter(behind))
 
 
 def _began(test: Test) -> Sql:
-    """Compare the start of a run, in terms of its number."""
+    """Translate a test of the start time to a test of the run's number."""
 
     def number(how: Literal["<", ">="], value: Value, later_us: int = 0) -> Sql:
         assert isinstance(value, Instant)
@@ -294,9 +302,9 @@ def _began(test: Test) -> Sql:
         case Between(_, low, high):
             return within(low, high)
         case Among(_, values):
-            # SQLite takes no more than 1,000 conditions in a row.
+            # Use IN, because SQLite accepts at most 1,000 conditions in a row.
             moments = sorted(values, key=lambda value: cast("Instant", value).at_us)
             among = _compared("runs.started_us", test)
             return sql("({} AND {})", within(moments[0], moments[-1]), among)
         case _:
-            raise AssertionError(f"no test of a moment: {test}")
+            raise AssertionError(f"not a test of a time: {test}")

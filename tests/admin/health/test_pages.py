@@ -20,7 +20,8 @@ def test_a_page_has_a_line_for_each_check():
 
     assert page.code == 503
     assert page.body.decode() == (
-        "[+]loop ok\n[+]engine ok\n[-]serving failed: takes no new work: it closes\n[+]primary ok\n"
+        "[+]loop ok\n[+]engine ok\n[-]serving failed: is closing, and accepts no new"
+        " work\n[+]primary ok\n"
     )
 
 
@@ -64,7 +65,7 @@ def test_the_status_is_told_whatever_it_is():
     [
         ("healthz", "", 404, "there are /livez /startupz /readyz /primary /backup /status"),
         ("", "", 404, "no such page"),
-        ("readyz", "max_lag=5", 400, "no parameter 'max_lag'"),
+        ("readyz", "max_lag=5", 400, "unknown parameter 'max_lag'"),
         ("backup", "max_lag_ms=-1", 400, "a whole number"),
         ("backup", "max_lag_ms=", 400, "a whole number"),
         ("backup", "&".join(["exclude=lag"] * 99), 400, "fields"),

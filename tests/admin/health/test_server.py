@@ -131,7 +131,9 @@ def test_the_oldest_of_too_many_who_do_not_ask_gives_way_to_a_probe(data, caplog
 def test_an_address_that_is_taken_is_named():
     with closing(socket.create_server(("127.0.0.1", 0))) as taken:
         port = taken.getsockname()[1]
-        with pytest.raises(OSError, match=f"health cannot be told at 127.0.0.1:{port}") as refused:
+        with pytest.raises(
+            OSError, match=f"cannot open the health port at 127.0.0.1:{port}"
+        ) as refused:
             HealthServer(lambda: Vitals(stage=Stage.OPEN)).open("127.0.0.1", port)
 
     assert refused.value.errno == errno.EADDRINUSE

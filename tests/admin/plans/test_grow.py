@@ -42,14 +42,18 @@ def test_who_was_reserved_or_learns_already_keeps_its_slot():
     [
         (1, [new(1)], "has 1 replica and grows to 3: name 2 new ones"),
         (3, [new(3)], "has 3 replicas and grows to 5"),
-        (5, [new(3), new(4)], "has 5 replicas, and no group has more"),
-        (1, [new(1), new(2, cluster="invoices")], "r2 is of cluster invoices, not of orders"),
-        (1, [new(1), new(2, has_log=True)], "r2 is in status blank, and not blank"),
-        (1, [new(1), new(2, group_id=b"another group!!!")], "begin with an empty directory"),
+        (5, [new(3), new(4)], "has 5 replicas, which is the maximum"),
+        (1, [new(1), new(2, cluster="invoices")], "r2 belongs to cluster invoices, not to orders"),
+        (1, [new(1), new(2, has_log=True)], "r2 already has data or another reservation"),
+        (1, [new(1), new(2, group_id=b"another group!!!")], "start it on an empty directory"),
         (1, [new(1), replace(new(2), name="r0")], "two replicas would have the name r0"),
         (1, [new(1), replace(new(2), address=new(1).address)], "would have the address"),
-        (1, [new(s, group_id=GROUP, slot=1) for s in (1, 2)], "r1 and r2 wait for the same slot"),
-        (1, [new(1), standing(2)], "r2 is in status normal"),
+        (
+            1,
+            [new(s, group_id=GROUP, slot=1) for s in (1, 2)],
+            "r1 and r2 are reserved for the same slot",
+        ),
+        (1, [new(1), standing(2)], "its status is normal"),
     ],
 )
 def test_what_does_not_fit_is_refused_with_a_reason(size, joining, text):

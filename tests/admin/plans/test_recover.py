@@ -126,24 +126,26 @@ def test_the_newest_table_says_who_is_a_member_whichever_log_goes_on():
 def test_who_cannot_help_does_not_count_unless_its_log_is_newer():
     barred = running(2, status=ReplicaCondition.BARRED)
     assert look_ahead({"here": left(1)}, [barred]).missing == (
-        "m2: it answers, and stays in the old group: stop it",
+        "m2: it is still running in the old group: stop it",
     )
     newer = running(2, view=3, op=4, status=ReplicaCondition.STOPPED)
-    with pytest.raises(CannotRecover, match=r"r2 runs, and its log is newer \(view 3, op 4\)"):
+    with pytest.raises(
+        CannotRecover, match=r"r2 is running, and its log is newer \(view 3, op 4\)"
+    ):
         look_ahead({"here": left(1)}, [newer])
 
 
 @pytest.mark.parametrize("trouble", [PollFailure.NOT_AUTHORISED, PollFailure.HUNG_UP])
 def test_a_member_that_may_be_there_must_be_asked(trouble):
-    with pytest.raises(CannotRecover, match="may be there, and cannot be asked"):
+    with pytest.raises(CannotRecover, match="may be running, but its status cannot be read"):
         look_ahead({"here": left(1)}, [silent(2, trouble)])
 
 
 def test_who_is_of_no_group_or_another_has_no_say():
     alone, strange = read_remains(filled(3).device), left(0, count=1)
-    with pytest.raises(CannotRecover, match="an engine that runs alone"):
+    with pytest.raises(CannotRecover, match="a standalone engine"):
         look_ahead({"here": alone}, [])
     strange.superblock = replace(strange.superblock, group_id=b"x" * 16)
-    with pytest.raises(CannotRecover, match="there is of another group than here"):
+    with pytest.raises(CannotRecover, match="there belongs to a different group than here"):
         look_ahead({"here": left(1), "there": strange}, [])
     assert look_ahead({"here": left(1)}, [heard(standing(2, view=9))]).best == "here"

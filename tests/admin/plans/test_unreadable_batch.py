@@ -47,7 +47,9 @@ def test_nothing_is_open_while_somebody_leads_or_nobody_says_so():
 
 def test_who_is_there_speaks_first():
     late = changing(2, status=ReplicaCondition.RECOVERING)
-    with pytest.raises(CannotDecide, match="r2 answers, and has not said yet whether it has op 9"):
+    with pytest.raises(
+        CannotDecide, match="r2 answers, but has not yet reported whether it has op 9"
+    ):
         look(changing(0, 0, 1), changing(1), late)
     gone = heard(blank(2))
     found = look(changing(0, 0, 1), changing(1), gone)[1]

@@ -18,6 +18,6 @@ def test_an_answer_that_ends_at_any_byte_is_a_broken_connection():
         with theirs, OwnerClient(ours, 300) as owner:
             theirs.sendall(answer[:size])
             theirs.shutdown(socket.SHUT_WR)
-            with pytest.raises(OwnerLost, match="the connection to the owner broke") as lost:
+            with pytest.raises(OwnerLost, match="the connection to the engine broke") as lost:
                 owner.ask(AskInfo())
         assert lost.value.was_sent

@@ -61,7 +61,7 @@ async def test_who_speaks_tls_to_who_does_not_is_told_so(tmp_path):
     tls = secured(tmp_path, "r0")
     async with listening(GivenDesk(None), tls=tls) as address:
         error = await trouble_of(address, None)
-        assert "if it wants TLS, give --tls-cert" in str(error)
+        assert "if it requires TLS, give --tls-cert" in str(error)
     async with listening(GivenDesk(None)) as address:
         error = await trouble_of(address, tls)
         assert "does not speak TLS" in str(error) or error.trouble is PollFailure.HUNG_UP
@@ -72,4 +72,6 @@ def test_a_certificate_that_has_ended_is_not_taken_for_a_foreign_one():
     error.verify_code, error.verify_message = 10, "certificate has expired"
     trouble, text = _told(error, "10.0.4.11:7001", None)
     assert trouble is PollFailure.NOT_AUTHORISED
-    assert text == "10.0.4.11:7001 shows a certificate that is out of date: certificate has expired"
+    assert (
+        text == "10.0.4.11:7001 presents a certificate that is out of date: certificate has expired"
+    )

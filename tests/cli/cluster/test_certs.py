@@ -40,7 +40,7 @@ def test_a_key_is_never_replaced(fusee, tmp_path):
     before = {path: path.read_bytes() for path in tmp_path.iterdir()}
     result = make(fusee, tmp_path, "b", "a")
     assert result.exit_code == 5
-    assert "a.pem is there already" in result.stderr
+    assert "a.pem already exists" in result.stderr
     assert {path: path.read_bytes() for path in tmp_path.iterdir()} == before
 
 

@@ -46,6 +46,6 @@ def test_a_batch_is_called_dropped_only_if_nobody_can_have_brought_it(
         group.on_question = answer
         result = fusee(*DROP, "--seed", group.addresses[0])
     assert result.exit_code == 0
-    assert ("the log goes on behind op 8" in result.stdout) == is_dropped
+    assert ("the log continues after op 8" in result.stdout) == is_dropped
     assert ("r2 came back meanwhile, so op 9 may have been kept" in result.stdout) != is_dropped
     assert ("start r2 on its directory again" in result.stderr) == is_warned_of

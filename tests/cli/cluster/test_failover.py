@@ -73,7 +73,7 @@ def test_functions_that_were_cut_off_are_named_by_run_and_step(fusee):
             told.append(run(fusee, group, "cluster", "failover", "--yes", *options))
             graces = [one.grace_ms for _, one in group.asked if isinstance(one, HandOver)]
     assert json.loads(told[0].stdout)["cut_off"] == [{"run": "order-1/1", "step": "charge"}]
-    assert "step 'charge' of run order-1/1 was cut off, and runs again\n" in told[1].stderr
+    assert "step 'charge' of run order-1/1 was interrupted and will run again\n" in told[1].stderr
     assert graces == [500]
 
 
@@ -106,7 +106,7 @@ def test_who_wanted_another_one_is_told_who_leads(fusee):
         result = run(fusee, group, "cluster", "failover", "--to", "r2", "--yes")
         followed = run(fusee, group, "cluster", "failover", "--follow", "12")
     assert result.exit_code == 1
-    assert "r1 leads, and not r2: another failover came first" in result.stderr
+    assert "r1 is the primary, not r2: another failover came first" in result.stderr
     assert followed.exit_code == 0
     assert "primary r1, view 13" in followed.stdout
 
@@ -136,11 +136,11 @@ def test_a_primary_that_refuses_has_changed_nothing(fusee):
 @pytest.mark.parametrize(
     ("options", "code", "text"),
     [
-        (["--to", "r0", "--yes"], 5, "r0 leads already"),
+        (["--to", "r0", "--yes"], 5, "r0 is already the primary"),
         (["--to", "r9", "--yes"], 9, "no replica 'r9'"),
-        (["--to", "r1"], 2, "give --yes"),
+        (["--to", "r1"], 2, "add --yes"),
         (["--to", "r1", "--unplanned"], 2, "exclude each other"),
-        (["--unplanned"], 5, "r0 leads and answers: leave out --unplanned"),
+        (["--unplanned"], 5, "r0 is the primary and answers: leave out --unplanned"),
     ],
 )
 def test_what_it_does_not_do_is_said_before_anybody_is_asked(fusee, options, code, text):
@@ -182,7 +182,10 @@ def test_unplanned_never_goes_without_a_quorum(fusee):
 @pytest.mark.real
 @pytest.mark.parametrize(
     ("typed", "code", "text"),
-    [("orders", 0, "r1 leads view 13"), ("payments", 5, "that is not its name")],
+    [
+        ("orders", 0, "r1 is the primary in view 13"),
+        ("payments", 5, "that is not the cluster's name"),
+    ],
 )
 def test_at_a_terminal_the_cluster_s_name_is_asked_for(start_fusee, typed, code, text):
     with staged() as group:
@@ -194,7 +197,7 @@ def test_at_a_terminal_the_cluster_s_name_is_asked_for(start_fusee, typed, code,
         _, told = process.communicate(timeout=300)
         os.close(keyboard)
     assert process.returncode == code, told
-    assert "Hand the lead of orders from r0 (view 12) to r1?" in told
+    assert "Move the primary role of orders from r0 (view 12) to r1?" in told
     assert "r2  normal, 0 ops behind, version 1.0.3  (eligible)" in told
     assert text in told
 
@@ -211,9 +214,9 @@ def test_drain_hands_over_only_if_the_replica_leads(fusee):
         group.on_question = handing_over(group)
         primary = run(fusee, group, "node", "drain", "--replica", "r0")
     assert backup.exit_code == 0
-    assert backup.stdout == "r2 may be stopped: 2 of 3 would go on (r0, r1); 2 are needed\n"
+    assert backup.stdout == "r2 may be stopped: 2 of 3 would remain (r0, r1); 2 are needed\n"
     assert primary.exit_code == 0
-    assert primary.stdout.startswith("r1 leads now, view 13\nr0 may be stopped")
+    assert primary.stdout.startswith("r1 is now the primary, view 13\nr0 may be stopped")
 
 
 @pytest.mark.parametrize("are_at_once", [False, True])
@@ -230,7 +233,7 @@ def test_of_two_that_are_drained_only_one_may_be_stopped(fusee, are_at_once):
         group.change([2], is_drained=not are_at_once)
         second = run(fusee, group, "node", "drain", "--replica", "r1")
         assert second.exit_code == 5
-        assert "1 of 3 would go on (r0; r2 is drained), and 2 are needed" in second.stderr
+        assert "1 of 3 would remain (r0; r2 is drained), and 2 are needed" in second.stderr
         assert not group.standings[1].is_drained
         check = run(fusee, group, "cluster", "check", "--can-lose", "r1")
         assert check.exit_code == 1
@@ -245,7 +248,7 @@ def test_what_is_drained_is_no_candidate_until_that_is_undone(fusee):
         moved = run(fusee, group, "cluster", "failover", "--to", "r2", "--yes")
     assert refused.exit_code == 5
     assert "r2  it is drained, about to be stopped  (not eligible)" in refused.stderr
-    assert undone.stdout == "r2 may lead again\n"
+    assert undone.stdout == "r2 may become primary again\n"
     assert moved.exit_code == 0
 
 
@@ -274,7 +277,7 @@ def test_who_got_the_lead_just_before_it_was_drained_hands_it_over(fusee):
 
         group.on_question = answer
         result = run(fusee, group, "node", "drain", "--replica", "r0")
-    assert result.stdout.startswith("r1 leads now, view 13\nr0 may be stopped")
+    assert result.stdout.startswith("r1 is now the primary, view 13\nr0 may be stopped")
 
 
 @pytest.mark.parametrize("follows_late", [False, True])

@@ -59,7 +59,9 @@ def test_a_group_of_which_only_an_empty_directory_answers_is_not_to_be_founded(f
         result = fusee("cluster", "status", "--dir", tmp_path / "a")
     assert "cluster init" not in result.output
     assert result.exit_code == 7
-    assert f"r1 answers at {group.addresses[1]}, in status blank, and is no member" in result.stderr
+    assert (
+        f"r1 answers at {group.addresses[1]}, in status blank, and is not a member" in result.stderr
+    )
 
 
 def test_the_directory_of_who_is_to_join_names_its_group(fusee, tmp_path):

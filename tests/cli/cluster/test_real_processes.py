@@ -164,7 +164,7 @@ def test_what_was_reserved_survives_its_process_and_is_released_or_used(fusee, m
     seeds = ",".join(machines.addresses)
     missing = fusee("cluster", "init", "--seed", seeds)
     assert missing.exit_code == 5
-    assert "every replica is needed for this: connection refused" in missing.stderr
+    assert "every replica must answer: connection refused" in missing.stderr
 
     machines.start(2)
     aborted = fusee("cluster", "init", "--abort", "--seed", seeds)
@@ -172,7 +172,7 @@ def test_what_was_reserved_survives_its_process_and_is_released_or_used(fusee, m
     assert fusee("cluster", "init", "--seed", seeds).exit_code == 0
     too_late = fusee("cluster", "init", "--abort", "--seed", seeds)
     assert too_late.exit_code == 5
-    assert "has been founded" in too_late.stderr
+    assert "has already joined the group" in too_late.stderr
 
 
 def test_a_replica_that_lost_its_directory_does_not_come_back_by_init(fusee, machines):
@@ -188,7 +188,7 @@ def test_a_replica_that_lost_its_directory_does_not_come_back_by_init(fusee, mac
     assert [reason["code"] for reason in look["reasons"]] == ["replica_blank"]
     result = fusee("cluster", "init", "--seed", seeds)
     assert result.exit_code == 5
-    assert "a replica that lost its directory does not come back by init" in result.stderr
+    assert "a replica that lost its directory rejoins with fusee cluster replace" in result.stderr
 
 
 class Load(Thread):
@@ -307,11 +307,11 @@ def test_a_growth_that_was_cut_off_is_finished_by_the_same_command(fusee, machin
 
     cut_off = fusee(*command, "--timeout", "0.001")
     assert cut_off.exit_code == 6
-    assert "r1 and r2 are not taken in yet" in cut_off.stderr
+    assert "r1 and r2 are not added yet" in cut_off.stderr
     assert [machines.hear(slot) for slot in (1, 2)] == ["member"] * 2  # They learn.
     look = fusee("cluster", "status", "--seed", f"{seed},{one},{two}")
     assert look.exit_code == 0
-    assert f"To go on with it: fusee cluster grow --with {one},{two}\n" in look.stdout
+    assert f"To resume: fusee cluster grow --with {one},{two}\n" in look.stdout
     machines.kill(0)
     machines.kill(2)
     assert fusee(*command).exit_code == 7

@@ -38,7 +38,7 @@ def test_a_lost_group_whose_log_was_let_go_of_goes_on_with_any_run_store(fusee, 
     clone = killed(shop_dir, tmp_path / "clone")
 
     shown = fusee("cluster", "recover", shop_dir)
-    assert (shown.exit_code, "kept: all that" in shown.stdout) == (5, True), shown.stderr
+    assert (shown.exit_code, "kept: everything that" in shown.stdout) == (5, True), shown.stderr
 
     (shop_dir / "runs.db").unlink()
     options = ("--accept-data-loss", "--to", tmp_path / "new")
@@ -55,16 +55,20 @@ def test_a_lost_group_whose_log_was_let_go_of_goes_on_with_any_run_store(fusee, 
     ("arguments", "code", "text"),
     [
         (("recover",), 2, "Missing argument"),
-        (("recover", "HERE", "--accept-data-loss"), 2, "--to NEWDIR belong together"),
-        (("recover", "HERE", "--to", "NEW"), 2, "--to NEWDIR belong together"),
-        (("recover", "HERE"), 5, "belongs to an engine that runs alone"),
+        (("recover", "HERE", "--accept-data-loss"), 2, "--to NEWDIR must be given together"),
+        (("recover", "HERE", "--to", "NEW"), 2, "--to NEWDIR must be given together"),
+        (("recover", "HERE"), 5, "belongs to a standalone engine"),
         (("recover", "NEW"), 9, "does not exist"),
         (("recover", "HERE", "--to", "HERE", "--accept-data-loss"), 5, "already exists"),
         (("new-id", "HERE"), 2, "Missing option"),
         (("new-id", "NEW", "--to", "NEW"), 9, "does not exist"),
         (("new-id", "HERE", "--to", "HERE"), 5, "already exists"),
-        (("decide", "--seed", "x", "--drop-op", "7"), 2, "--accept-data-loss belong together"),
-        (("decide", "--dir", "HERE"), 9, "belongs to an engine that runs alone"),
+        (
+            ("decide", "--seed", "x", "--drop-op", "7"),
+            2,
+            "--accept-data-loss must be given together",
+        ),
+        (("decide", "--dir", "HERE"), 9, "belongs to a standalone engine"),
     ],
 )
 def test_bad_input_is_refused_by_name(fusee, shop_dir, tmp_path, arguments, code, text):

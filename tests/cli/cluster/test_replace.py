@@ -28,7 +28,7 @@ def test_a_founder_on_its_own_directory_has_replaced_nobody(fusee):
     with staged() as group:
         result = run(fusee, group, "r1", group.addresses[1], "--yes")
     assert result.exit_code == 5
-    assert "r1 is in status normal, and not blank" in result.stderr
+    assert "r1 already has data or another reservation (its status is normal)" in result.stderr
 
 
 def test_a_replacement_by_one_of_another_name_is_found_done(fusee):
@@ -50,7 +50,7 @@ def learning(group, slot):
 
 
 @pytest.mark.parametrize(
-    ("is_replaced", "text"), [(True, "r2 was replaced meanwhile"), (False, "does its part")]
+    ("is_replaced", "text"), [(True, "r2 was replaced meanwhile"), (False, "is an active member")]
 )
 def test_who_has_the_place_at_the_second_attempt_keeps_it(fusee, is_replaced, text):
     with staged() as group:

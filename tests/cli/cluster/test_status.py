@@ -42,7 +42,7 @@ def test_one_dead_replica_is_degraded_and_exits_3(fusee):
     assert "state   degraded: r0 unreachable\n" in result.stdout
     assert rows(result)["r0"][:5] == ["!", "r0", group.addresses[0], "?", "unreachable"]
     assert f"r0: connection refused at {group.addresses[0]}\n" in result.stdout
-    assert result.stdout.endswith("The next loss stops commits: bring back r0\n")
+    assert result.stdout.endswith("Losing one more replica stops commits: bring back r0\n")
 
 
 def test_a_member_on_an_empty_directory_is_told_from_one_that_is_to_be_founded(fusee):
@@ -51,14 +51,16 @@ def test_a_member_on_an_empty_directory_is_told_from_one_that_is_to_be_founded(f
         group.change([0], **lost)
         result = ask(fusee, group, "status")
     assert result.exit_code == 3
-    assert "r0 is on an empty directory: start it on its own one" in result.stdout
+    assert (
+        "r0 is running on an empty directory: restart it on its original directory" in result.stdout
+    )
     assert f"is lost: fusee cluster replace r0 --with {group.addresses[0]}\n" in result.stdout
-    assert result.stdout.endswith("The next loss stops commits\n")
+    assert result.stdout.endswith("Losing one more replica stops commits\n")
     with staged(view=13) as group:
         group.change([0, 2], **lost)
         result = ask(fusee, group, "status")
     assert "once the group has a primary: fusee cluster replace r2" in result.stdout
-    assert "Bring back the lost directories; nothing is lost" in result.stdout
+    assert "Bring back the lost directories; no data is lost" in result.stdout
 
 
 @pytest.mark.parametrize("left_out", [[2], [1, 2]])
@@ -78,7 +80,7 @@ def test_a_reservation_that_init_would_refuse_is_a_lost_directory(fusee):
         group.change([2], status="blank", members=())
         result = fusee("cluster", "status", "--seed", group.addresses[0])
     assert "r2 has lost its directory" in result.stdout
-    assert "To go on with it" not in result.stdout
+    assert "To resume" not in result.stdout
     assert "cluster init" not in result.stdout
 
 
@@ -93,7 +95,9 @@ def test_without_a_quorum_nothing_of_the_past_is_shown_as_now_and_it_exits_4(fus
     assert "primary   none known" in result.stdout
     assert "last    r1, view 13, until 21s ago\n" in result.stdout
     assert "primary" not in {cell for row in rows(result).values() for cell in row}
-    assert "Bring back r0 or r1; nothing is lost while their disks are." in result.stdout
+    assert (
+        "Bring back r0 or r1; no data is lost as long as their disks are intact." in result.stdout
+    )
 
 
 def test_when_nobody_answers_it_says_who_was_asked_and_exits_7(fusee):
@@ -196,7 +200,7 @@ def test_check_says_whether_a_replica_can_be_lost(fusee):
     assert "fusee node drain --replica r0" in leads.stdout
     assert (no.exit_code, no.stdout) == (
         1,
-        "no: without r1 1 of 3 would go on (r0), and 2 are needed\n",
+        "no: without r1 1 of 3 would remain (r0), and 2 are needed\n",
     )
     assert dead.exit_code == 0
     assert unknown.exit_code == 9
@@ -206,9 +210,9 @@ def test_check_says_whether_a_replica_can_be_lost(fusee):
 @pytest.mark.parametrize(
     ("options", "code", "text"),
     [
-        (["--seed", "http://a"], 2, "is no address"),
-        (["--seed", "host:0"], 2, "the port is a number"),
-        (["--tls-cert", "a.pem"], 2, "belong together"),
+        (["--seed", "http://a"], 2, "is not an address"),
+        (["--seed", "host:0"], 2, "the port must be a number"),
+        (["--tls-cert", "a.pem"], 2, "must be given together"),
         (["--watch", "0"], 2, "is not in the range"),
         (["--dir", "nowhere"], 9, "no replica is known: name one with --seed ADDRESS"),
     ],
@@ -222,7 +226,7 @@ def test_what_it_cannot_ask_is_one_line_with_the_next_step(fusee, options, code,
 def test_a_lone_engine_s_directory_names_no_replica(fusee, shop_dir):
     result = fusee("cluster", "status", "--dir", shop_dir)
     assert result.exit_code == 9
-    assert "belongs to an engine that runs alone" in result.stderr
+    assert "belongs to a standalone engine" in result.stderr
 
 
 @pytest.mark.real
@@ -264,7 +268,7 @@ def test_blank_replicas_are_told_how_to_become_a_group(fusee):
         assert result.stdout.endswith(f"init --seed {seeds} --from r1\n")
 
         group.change([2], group_id=alone)
-        assert "\nAn init was cut off" in ask(fusee, group, "status").stdout
+        assert "\nAn init was interrupted" in ask(fusee, group, "status").stdout
 
 
 def test_a_group_of_one_is_told_how_to_grow(fusee):
@@ -280,9 +284,9 @@ def test_a_group_that_grows_says_whom_it_waits_for_and_what_goes_on_with_it(fuse
         group.change([0], coming=new, learners=(PeerReport(1, lag_ops=1203), PeerReport(2)))
         result = ask(fusee, group, "status", slot=0)
         assert result.exit_code == 0
-        assert f"r1 at {new[0].address} is to be a member: 1,203 batches behind\n" in result.stdout
+        assert f"r1 at {new[0].address} is joining: 1,203 batches behind\n" in result.stdout
         assert "r2 at" in result.stdout
-        assert "has not heard it yet\n" in result.stdout
+        assert "has not heard from it yet\n" in result.stdout
         document = json.loads(ask(fusee, group, "status", "-o", "json", slot=0).stdout)
         assert [one["name"] for one in document["newcomers"]] == ["r1", "r2"]
     with staged(2) as group:
@@ -292,8 +296,8 @@ def test_a_group_that_grows_says_whom_it_waits_for_and_what_goes_on_with_it(fuse
         group.change([1], members=alone, is_leading=False, status="learner")
         result = ask(fusee, group, "status")
         assert "r1 at" in result.stdout
-        assert "learns, but nobody waits for it\n" in result.stdout
-        assert "To go on with it: fusee cluster grow --with" in result.stdout
+        assert "but no grow or replace command is waiting for it\n" in result.stdout
+        assert "To resume: fusee cluster grow --with" in result.stdout
 
 
 def test_refused_connections_are_shown_by_reason_and_are_no_fault(fusee):

@@ -20,7 +20,7 @@ def test_a_run_goes_with_and_without_an_owner_and_is_gone_when_asked_again(fusee
     asked = ("runs", "delete", "--dir", shop_dir)
     with live(shop_dir):
         assert fusee(*asked, "hopeless").stdout == "deleted hopeless/1\n"
-        assert fusee(*asked, "hopeless").stdout == "hopeless/1 was gone already\n"
+        assert fusee(*asked, "hopeless").stdout == "hopeless/1 was already deleted\n"
     assert fusee(*asked, "order-2/1").stdout == "deleted order-2/1\n"
     again = fusee(*asked, "order-2", "order-2/1", "-o", "json")
 
@@ -53,10 +53,10 @@ def test_a_name_that_may_mean_two_runs_is_refused(fusee, shop_dir):
         unclear = fusee(*asked, "hopeless/1")
 
         assert unclear.exit_code == 2
-        assert "is an ID, and run 1 of the ID 'hopeless' as well" in unclear.stderr
+        assert "is an ID, and also run 1 of the ID 'hopeless'" in unclear.stderr
         assert fusee(*asked, "hopeless/1", "--run", "1").stdout == "deleted hopeless/1/1\n"
         assert fusee(*asked, "hopeless/1").stdout == "deleted hopeless/1\n"
-        assert fusee(*asked, "hopeless/1").stdout == "hopeless/1/1 was gone already\n"
+        assert fusee(*asked, "hopeless/1").stdout == "hopeless/1/1 was already deleted\n"
 
 
 def test_all_runs_of_a_query_that_have_ended_go_when_somebody_agrees(fusee, shop_dir):
@@ -67,7 +67,7 @@ def test_all_runs_of_a_query_that_have_ended_go_when_somebody_agrees(fusee, shop
         done = fusee(*asked, "--yes", "--rate", "1000/s")
 
         assert careful.exit_code == 2
-        assert "2 runs match; add --yes to delete them for good" in careful.stderr
+        assert "2 runs match; add --yes to delete them permanently" in careful.stderr
         assert done.stdout == "deleted 2 runs\n"
         assert fusee(*asked, "--yes").stdout == "deleted 0 runs\n"
         assert ids_of(fusee, shop_dir) == ["order-1/1"]

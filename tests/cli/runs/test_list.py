@@ -130,7 +130,7 @@ def test_watching_a_run_ends_with_it_and_says_how(fusee, shop_dir):
     assert failed.exit_code == 1
     assert "hopeless/1  failed  tests.support.dev_shop:Declined: as always" in failed.stdout
     assert alone.exit_code == 4
-    assert "no run moves" in alone.stderr
+    assert "no run makes progress" in alone.stderr
 
 
 def test_watching_goes_on_with_the_run_that_continues_another(fusee, tmp_path):
@@ -214,7 +214,7 @@ def stopped(error):
 def test_a_command_to_many_that_is_cut_off_says_how_far_it_came_and_how_to_go_on(capsys):
     with pytest.raises(KeyboardInterrupt):
         stopped(KeyboardInterrupt())
-    assert capsys.readouterr().err == "note: cut off after 2 runs; repeat it\n"
+    assert capsys.readouterr().err == "note: interrupted after 2 runs; repeat it\n"
 
     with pytest.raises(CommandFailed, match="after 2 runs, at r2: nobody listens; repeat it"):
         stopped(CommandFailed(ExitCode.UNAVAILABLE, "nobody listens"))

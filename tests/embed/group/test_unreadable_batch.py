@@ -66,8 +66,8 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
     try:
         seed = ("--seed", group.addresses["a"])
         while (shown := await fusee("decide", *seed)).exit_code != 0:
-            assert "nobody leads, and no replica says" in shown.stderr
-        assert f"op {op} can be read by none of them" in shown.stdout
+            assert "has no primary, but no replica reports" in shown.stderr
+        assert f"no replica can read op {op}" in shown.stdout
         assert [line.strip() for line in shown.stdout.splitlines()[1:4]] == [
             "a  damaged",
             "b  damaged",

@@ -170,7 +170,7 @@ async def test_a_replica_that_comes_back_is_not_ready_before_the_data_is_there(t
         # The loop stands still meanwhile, and its last iterations were too few for so much.
         code, text = probe(health[late], "/readyz")
         assert code == 503
-        assert "[-]lag failed: has not caught up with the group since it began" in text
+        assert "[-]lag failed: has not caught up with the group since it started" in text
         assert "[+]startup ok" in text
         await until_code(health[late], "/readyz", 200)
 

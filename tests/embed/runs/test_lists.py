@@ -146,7 +146,7 @@ async def test_what_cannot_be_asked_is_an_error_where_it_is_asked() -> None:
             engine.runs(limit=-1)
         with pytest.raises(BadQuery, match="no run has 'Size'"):
             [row async for row in engine.runs("Size = 1")]
-        with pytest.raises(BadQuery, match="a count has no order"):
+        with pytest.raises(BadQuery, match="a count cannot use ORDER BY"):
             await engine.count("ORDER BY started")
 
 

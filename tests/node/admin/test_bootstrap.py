@@ -120,7 +120,7 @@ async def test_a_member_whose_log_was_removed_by_hand_has_no_identity_left():
     blanks.restart()
     said = await blanks.ask(SEEDS[1], GetStatus())
     assert (said.group_id, said.incarnation) == (b"", b"")
-    with pytest.raises(InitRefused, match="does not come back by init"):
+    with pytest.raises(InitRefused, match="rejoins with fusee cluster replace"):
         await blanks.found()
 
 
@@ -276,21 +276,24 @@ def reserved_for(slot, **changes):
             [blank(0), blank(1), blank(2, cluster="payments")],
             "different clusters: orders, payments",
         ),
-        ([blank(0), blank(1), blank(2, name="r1")], "two of them have the name r1"),
-        ([blank(0), blank(1), blank(2, address="r1:7001")], "two of them have the address r1:7001"),
+        ([blank(0), blank(1), blank(2, name="r1")], "two replicas have the name r1"),
+        (
+            [blank(0), blank(1), blank(2, address="r1:7001")],
+            "two replicas have the address r1:7001",
+        ),
         ([blank(0, group_id=GROUP), blank(1, group_id=FRESH), blank(2)], "more than one group"),
-        ([blank(0, group_id=GROUP), blank(1, group_id=GROUP), blank(2)], "slots do not fit"),
+        ([blank(0, group_id=GROUP), blank(1, group_id=GROUP), blank(2)], "conflicting slots"),
         (
             [
                 blank(0),
                 blank(1),
                 NoReply(SEEDS[2], PollFailure.NO_ANSWER, "no answer from r2", 1000),
             ],
-            "every replica is needed for this: no answer from r2",
+            "every replica must answer: no answer from r2",
         ),
         (
             [blank(0), *(Reply(SEEDS[slot], standing(slot), 1, 1) for slot in (1, 2))],
-            "a replica that lost its directory does not come back by init",
+            "a replica that lost its directory rejoins with fusee cluster replace",
         ),
     ],
 )
@@ -303,7 +306,7 @@ def test_what_cannot_be_one_group_is_refused_with_a_reason(asked, text):
 def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, epoch):
     asked = [Reply(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
     asked[slot] = reserved_for(slot)
-    with pytest.raises(InitRefused, match=f"r{slot} may have been a member"):
+    with pytest.raises(InitRefused, match=f"r{slot} may be a former member"):
         plan_founding(SEEDS, asked, FRESH)
 
 
@@ -317,7 +320,7 @@ def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
 
 def test_an_abort_needs_the_answer_of_every_replica_that_the_code_names():
     silent = NoReply(SEEDS[0], PollFailure.NO_ANSWER, "no answer from r0", 1000)
-    with pytest.raises(InitRefused, match="every replica is needed for this: no answer from r0"):
+    with pytest.raises(InitRefused, match="every replica must answer: no answer from r0"):
         plan_abort(SEEDS[1:2], [silent, reserved_for(1, named=SEEDS), reserved_for(2)])
 
 
