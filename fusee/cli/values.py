@@ -6,25 +6,21 @@ import ast
 import codecs
 import json
 import os
-import re
 import shlex
 import sys
 import warnings
-from itertools import accumulate
 from typing import Any
 
 import click
 import msgspec
 
+from fusee.base.errors import EncodeError
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.payload import codec_for
 
-JSON_DEPTH_MAX = 400
-"""How deep arrays and objects may be nested. Encoding takes two Python frames for each level."""
+_TOO_DEEP = "its arrays and objects are nested too deeply to be encoded; flatten it"
 _SHOWN_MAX = 500
 """Up to this length, an error shows how the text is spelled in JSON."""
-_STRING_OR_BRACKET = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
-_DEPTH_CHANGE = {"[": 1, "{": 1, "]": -1, "}": -1}
 _JSON_CONSTANTS = {"true": True, "false": False, "null": None, "none": None}
 _STRAIGHT_QUOTES = str.maketrans("“”„‘’", '"""\'\'')
 
@@ -37,16 +33,18 @@ def payload_of(value: str | None) -> bytes:
     if value is None:
         return b""
     text = _text_of(value)
-    changes = (_DEPTH_CHANGE.get(token, 0) for token in _STRING_OR_BRACKET.findall(text))
-    if (depth := max(accumulate(changes), default=0)) > JSON_DEPTH_MAX:
-        raise _refusal(
-            f"it is nested {depth:,} levels deep, over the limit of {JSON_DEPTH_MAX}; flatten it"
-        )
     try:
         parsed = msgspec.json.decode(text)
     except (msgspec.DecodeError, UnicodeError) as error:
         raise _refusal(f"{text[:60]!r} is not JSON ({error}); {_advice(text.strip())}") from None
-    return codec_for(Any, where="the value").encode(parsed)
+    except RecursionError:
+        raise _refusal(_TOO_DEEP) from None
+    try:
+        return codec_for(Any, where="the value").encode(parsed)
+    except EncodeError as error:
+        if isinstance(error.__cause__, RecursionError):
+            raise _refusal(_TOO_DEEP) from None
+        raise
 
 
 def _refusal(problem: str) -> click.BadParameter:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+from concurrent.futures import ThreadPoolExecutor
 
 import click
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from fusee import Context, workflow
 from fusee.cli.group_target import parse_addresses
 from fusee.cli.options import Seconds
-from fusee.cli.values import JSON_DEPTH_MAX, payload_of
+from fusee.cli.values import payload_of
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 
@@ -66,7 +67,8 @@ def test_json_comes_from_a_file_or_from_stdin_in_any_usual_encoding(
         ("@missing.json", None, "cannot read the file 'missing.json'"),
         ("-", b"", "standard input is empty"),
         ("-", b'"th\xe9"', "not UTF-8 at byte 3"),
-        ("-", b"[" * 10_000 + b"]" * 10_000, f"over the limit of {JSON_DEPTH_MAX}"),
+        ("-", b"[" * 800 + b"]" * 800, "nested too deeply"),  # It parses, but cannot be encoded.
+        ("-", b"[" * 500_000 + b"]" * 500_000, "nested too deeply"),
     ],
     ids=lambda value: repr(value)[-24:],
 )
@@ -77,10 +79,13 @@ def test_what_is_not_json_is_refused_with_advice(runs, value, stdin, advice):
     assert advice in result.stderr
 
 
-def test_json_may_be_as_deep_as_the_limit_and_brackets_in_texts_do_not_count():
-    text = '{"a":' * JSON_DEPTH_MAX + json.dumps('"' + "[" * 1000) + "}" * JSON_DEPTH_MAX
+@pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ('{"a":', "}")])
+@pytest.mark.parametrize("depth", [401, 490])
+def test_json_may_be_as_deep_as_the_first_release_accepted(opening, closing, depth):
+    text = opening * depth + json.dumps('"' + "[" * 1000) + closing * depth
 
-    assert payload_of(text) == text.encode()
+    with ThreadPoolExecutor(1) as fresh_stack:  # pytest's own frames count against the limit.
+        assert fresh_stack.submit(payload_of, text).result() == text.encode()
 
 
 def test_a_signal_that_stays_unread_is_buffered_with_a_warning(runs, owner):
