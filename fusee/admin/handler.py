@@ -17,6 +17,7 @@ from fusee.base.errors import FuseeError
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
+from fusee.engine.describe import RunStatus
 
 if TYPE_CHECKING:
     from fusee.admin.messages import Answer, OwnerInfo, Request
@@ -60,6 +61,15 @@ def encode_answer(answer: Answer) -> bytes:
     return messages.encode_message(Refused(RefusalKind.TOO_LARGE, text))
 
 
+async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messages.Shown:
+    show = requests.Show(check_id(request.id), request.ordinal, True, request.full_inputs)
+    info, journal = await target.call(show)
+    if not request.with_result or info.status != RunStatus.COMPLETED:
+        return messages.Shown(info, journal)
+    _, closed = await target.call(requests.Result(info.id, info.ordinal))
+    return messages.Shown(info, journal, closed.payload)
+
+
 async def _carry_out(target: AdminTarget, request: Request) -> Answer:
     """Dispatch a request. New calls use `SendCall`; the other messages exist in every release."""
     call = target.call
@@ -74,9 +84,8 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             return messages.Runs(found.rows, found.cursor)
         case messages.AskCount(query):
             return messages.Counted(await call(requests.Count(query)))
-        case messages.AskRun(workflow_id, ordinal, full_inputs):
-            show = requests.Show(check_id(workflow_id), ordinal, True, full_inputs)
-            return messages.Shown(*await call(show))
+        case messages.AskRun():
+            return await _describe_run(target, request)
         case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
             check_id(workflow_id)
             check_id(signal_id, what="signal's ID")

@@ -54,6 +54,8 @@ class AskRun(Message, frozen=True, tag="run"):
     ordinal: Ordinal | None = None
     full_inputs: bool = True
     """False abbreviates the inputs that are stored as deltas."""
+    with_result: bool = False
+    """Also return the result, if the run has completed."""
 
 
 class SendSignal(Message, frozen=True, tag="signal"):
@@ -131,6 +133,8 @@ class Shown(Message, frozen=True, tag="run"):
 
     info: RunInfo
     journal: list[JournalEntry]
+    result: bytes | None = None
+    """The payload of a completed run's result, if it was requested. Older engines omit it."""
 
 
 class Signalled(Message, frozen=True, tag="signal"):

@@ -31,7 +31,7 @@ from fusee.cli.runs.delete import delete
 from fusee.cli.runs.list import combined, count, list_, print_files_notes
 from fusee.cli.runs.offline_target import show_files, signal_files
 from fusee.cli.runs.run_ref import ask_of_run
-from fusee.cli.runs.show import JOURNAL_HEADER, journal_cells, print_run
+from fusee.cli.runs.show import JOURNAL_HEADER, journal_cells, print_run, result_json
 from fusee.cli.runs.start import start
 from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.tree import tree
@@ -73,26 +73,29 @@ def show(
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
-            AskRun(name, number, full_inputs),
+            AskRun(name, number, full_inputs, with_result=True),
             Shown,
             lambda: show_files(target.directory, name, number, full_inputs=full_inputs),
         ),
     )
     shown = found if isinstance(found, Shown) else found.answer
     info, journal = shown.info, shown.journal
+    result = None if shown.result is None else result_json(shown.result)
     if output == JSON:
         document: dict[str, Any] = {
             "source": "owner" if isinstance(found, Shown) else "files",
             "run": info,
         }
+        if result is not None:
+            document["result"] = msgspec.Raw(result)
         print_json({**document, "journal": journal} if with_journal else document)
     elif output == TSV and with_journal:
         print_tsv(JOURNAL_HEADER, [journal_cells(entry) for entry in journal])
     elif output == TSV:
-        fields = msgspec.to_builtins(info)
+        fields = {**msgspec.to_builtins(info), "result": result}
         print_tsv(("FIELD", "VALUE"), [(name, _field(value)) for name, value in fields.items()])
     else:
-        print_run(info, journal if with_journal else None)
+        print_run(info, journal if with_journal else None, result)
     if not isinstance(found, Shown):
         print_files_notes(target.directory, found.reports)
 

@@ -24,10 +24,12 @@ from fusee.api.requests import Caller, Delete, Show, Signal
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
-from fusee.engine.describe import RunInfo, describe, journal
+from fusee.engine.describe import RunInfo, RunStatus, describe, journal
 from fusee.engine.list_types import ListRequest, RunCount, RunPage
 from fusee.engine.lookup import not_found
+from fusee.engine.run_state import records_of
 from fusee.engine.tree import grow
+from fusee.journal.history import build_history
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.runtime.backends.standalone import assemble_directory
@@ -81,12 +83,15 @@ def show_files(
     directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
 ) -> FromFiles[Shown]:
     """Describe a run of a closed directory. Raises `RunNotFound`."""
-    return _look(
-        directory,
-        workflow_id,
-        ordinal,
-        lambda table, run: Shown(describe(run), journal(run, full_inputs=full_inputs)),
-    )
+
+    def show(table: RunTable, run: RunState | Finished) -> Shown:
+        info = describe(run)
+        is_completed = info.status == RunStatus.COMPLETED
+        closed = build_history(records_of(run)).closed if is_completed else None
+        result = None if closed is None else closed.payload
+        return Shown(info, journal(run, full_inputs=full_inputs), result)
+
+    return _look(directory, workflow_id, ordinal, show)
 
 
 def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[Grown]:

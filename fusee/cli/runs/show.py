@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import click
+import msgspec
 
 from fusee.base.escapes import escape_message
 from fusee.cli.output import duration, print_table, timestamp, visible
+from fusee.engine.describe import text_of
 
 if TYPE_CHECKING:
     from datetime import date
@@ -16,12 +18,26 @@ if TYPE_CHECKING:
 
 JOURNAL_HEADER = ("POS", "KIND", "NAME", "INPUT", "OUTCOME", "AT", "TOOK", "ATTEMPTS")
 PENDING_HEADER = ("POS", "KIND", "NAME", "ATTEMPT", "NEXT", "LAST ERROR")
+RESULT_CHARS_MAX = 1_000
+"""The table shows this much of a result. JSON and TSV show all of it."""
 _INDENT = " "
 
 
-def print_run(info: RunInfo, journal: list[JournalEntry] | None) -> None:
-    """Print a run, with its operations when a journal is given."""
+def result_json(payload: bytes) -> str:
+    """Return a run's result as JSON text. A payload that is not JSON becomes a JSON string."""
+    text = text_of(payload)
+    try:
+        msgspec.json.decode(text, type=msgspec.Raw)
+    except (msgspec.DecodeError, RecursionError):
+        return msgspec.json.encode(text).decode()
+    return text
+
+
+def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | None) -> None:
+    """Print a run, with its operations and its result if they are given."""
     _print_head(info)
+    if result is not None:
+        _print_result(result)
     if journal is not None:
         day = info.started_at.date()
         print_table(JOURNAL_HEADER, [_entry_cells(e, day) for e in journal], _INDENT)
@@ -46,6 +62,13 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None) -> None:
     key = f"{visible(info.id)}/{info.ordinal}/<pos>"
     code = f"      code: {visible(info.code)}" if info.code else ""
     click.echo(f"unread signals: {unread or 'none'}      keys: {key}{code}")
+
+
+def _print_result(result: str) -> None:
+    rest = ""
+    if len(result) > RESULT_CHARS_MAX:
+        rest = f"... ({len(result):,} characters; -o json shows all)"
+    click.echo(f"result: {visible(result[:RESULT_CHARS_MAX])}{rest}")
 
 
 def _of(count: int, most: int | None) -> str:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+from contextlib import nullcontext
+from typing import Any
 
 import pytest
 
 from fusee import Context, workflow
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.cli.runs.show import JOURNAL_HEADER
+from fusee.cli.runs.show import JOURNAL_HEADER, RESULT_CHARS_MAX
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 
@@ -125,6 +127,37 @@ def test_a_failed_run_shows_its_error(fusee, shop_dir):
     assert lines[0] == "hopeless/1  failing@1  failed"
     assert "   closed " in lines[1]
     assert lines[2] == "error: tests.support.dev_shop:Declined: as always"
+
+
+@workflow
+async def echo(ctx: Context, value: Any) -> Any:
+    return value
+
+
+@pytest.mark.parametrize("is_open", [True, False], ids=["owner", "files"])
+def test_a_completed_run_shows_its_result(fusee, tmp_path, is_open):
+    values = {"small": {"total": 2}, "none": None, "long": LONG}
+    with live(tmp_path, [echo]) as owner:
+        for name, value in values.items():
+            owner.call(owner.start(echo, name, value).result)
+
+    with live(tmp_path, [echo]) if is_open else nullcontext():
+        for name, value in values.items():
+            show = ("runs", "show", name, "--dir", tmp_path)
+            text = json.dumps(value, separators=(",", ":"))
+            rest = "... (300,002 characters; -o json shows all)" if name == "long" else ""
+
+            assert lines_of(fusee(*show))[2] == f"result: {text[:RESULT_CHARS_MAX]}{rest}"
+            assert json.loads(fusee(*show, "-o", "json").stdout)["result"] == value
+            assert lines_of(fusee(*show, "-o", "tsv"))[-1] == f"result\t{text}"
+
+
+@pytest.mark.parametrize("name", ["order-1", "hopeless"])
+def test_a_run_that_has_not_completed_shows_no_result(fusee, shop_dir, name):
+    show = ("runs", "show", name, "--dir", shop_dir)
+
+    assert "result" not in fusee(*show).stdout
+    assert "result" not in json.loads(fusee(*show, "-o", "json").stdout)
 
 
 def test_unread_signals_are_counted_by_name(fusee, shop_dir):
