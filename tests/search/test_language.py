@@ -126,11 +126,11 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
         ("Total STARTS WITH 'x'", "needs a text field"),
         ("status = 'runing'", "one of running, failed"),
         ("Size BETWEEN 1 AND 'x'", "the same type"),
-        ("Due > '01/02/2026'", "'Due' is a moment, as 2026-06-02T14:00Z"),
-        ("ORDER BY Tags", "no order"),
-        ("ORDER BY Size", "runs have texts and numbers"),
+        ("Due > '01/02/2026'", "'Due' is a time, written 2026-06-02T14:00Z"),
+        ("ORDER BY Tags", "cannot be sorted"),
+        ("ORDER BY Size", "its values are texts and numbers"),
         ("ORDER BY workflow", "sorted by started, closed or an attribute"),
-        ("GROUP BY Total", "counted by status, workflow, version or held"),
+        ("GROUP BY Total", "grouped by status, workflow, version or held"),
     ],
 )
 def test_what_fits_no_run_is_an_error_and_not_an_empty_list(query: str, says: str) -> None:

@@ -40,7 +40,7 @@ def test_who_was_reserved_or_learns_already_keeps_its_slot():
 @pytest.mark.parametrize(
     ("size", "joining", "text"),
     [
-        (1, [new(1)], "has 1 replica and grows to 3: name 2 new ones"),
+        (1, [new(1)], "has 1 replica and grows to 3: name 2 new replicas"),
         (3, [new(3)], "has 3 replicas and grows to 5"),
         (5, [new(3), new(4)], "has 5 replicas, which is the maximum"),
         (1, [new(1), new(2, cluster="invoices")], "r2 belongs to cluster invoices, not to orders"),

@@ -143,7 +143,7 @@ def test_an_engine_opens_without_a_socket_and_says_what_to_do(tmp_path, caplog):
         owner.start(shop.checkout, "order-1", "tea")
 
     assert "the fusee command cannot reach this engine" in caplog.text
-    assert "move away" in caplog.text
+    assert "remove the file of that name" in caplog.text
     assert (tmp_path / "owner.sock").read_text() == "mine"
 
 
@@ -164,7 +164,7 @@ def test_an_engine_in_memory_has_no_socket():
     ("data", "reason"),
     [
         (b"GET / HTTP/1.1\r\n\r\n", "not a frame"),
-        (b"fz\x07\x01\0\0\0\0", "cannot decode the engine's answer"),
+        (b"fz\x07\x01\0\0\0\0", "another version"),
         (b"fz\x01\x63\0\0\0\0", "unknown kind"),
         (b"fz\x01\x01\xff\xff\xff\xff", "too large"),
         (encode_frame(WireFrameKind.LAST, b""), "unexpected kind"),

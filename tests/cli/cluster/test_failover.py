@@ -61,7 +61,7 @@ def test_a_planned_failover_is_done_when_a_quorum_has_everything(fusee):
     assert result.exit_code == 0
     assert result.stdout.startswith("done in ")
     assert result.stdout.endswith("primary r2, view 14, was r0\n")
-    assert "r2 leads view 14; a quorum has op 100" in result.stderr
+    assert "r2 is the primary in view 14; a quorum has op 100" in result.stderr
 
 
 def test_functions_that_were_cut_off_are_named_by_run_and_step(fusee):
@@ -117,7 +117,7 @@ def test_a_refusal_names_every_candidate_with_its_reason(fusee):
         result = run(fusee, group, "cluster", "failover", "--to", "r1", "--yes")
         asked = [question for _, question in group.asked if isinstance(question, HandOver)]
     assert (result.exit_code, result.stdout, asked) == (5, "", [])
-    assert "refused: r1 cannot lead\n" in result.stderr
+    assert "refused: r1 cannot become primary\n" in result.stderr
     assert "r1  it is repairing its log  (not eligible)\n" in result.stderr
     assert "r2  normal, 0 ops behind, version 1.0.3  (eligible)\n" in result.stderr
     assert result.stderr.endswith("Try: fusee cluster failover --to r2\n")

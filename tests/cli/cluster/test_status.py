@@ -256,7 +256,7 @@ def test_blank_replicas_are_told_how_to_become_a_group(fusee):
         assert set(rows(result)) == {"r0", "r1", "r2"}
         seeds = ",".join(named)
         assert result.stdout.endswith(
-            f"once all of them answer: fusee cluster init --seed {seeds}\n"
+            f"once all replicas answer: fusee cluster init --seed {seeds}\n"
         )
 
         alone = b"an engine alone."

@@ -312,7 +312,7 @@ def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, ep
 
 def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
     asked = [Reply(SEEDS[0], standing(0), 1, 1), reserved_for(1), reserved_for(2)]
-    with pytest.raises(InitRefused, match="r0 has been founded"):
+    with pytest.raises(InitRefused, match="r0 has already joined the group"):
         plan_abort(SEEDS[1:], asked)
     asked[0] = Reply(SEEDS[0], standing(0, group_id=FRESH), 1, 1)
     assert plan_abort(SEEDS[1:], asked) == asked[1:]
