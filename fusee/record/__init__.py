@@ -1,1 +1,9 @@
-"""Journal records, groups of them, payloads and recorded failures: what is written, not where."""
+"""The contents of a journal, independent of where it is stored.
+
+- `kinds` and `group`: the journal's records, and the groups in which they are appended.
+- `codec`: converts arguments and results to payloads and back.
+- `failure`: records exceptions and rebuilds them.
+- `delta`: stores a large step input as a difference from an earlier one.
+- `attributes`: search attributes.
+- `main_module`: finds the classes of a script that is later imported, or the reverse.
+"""

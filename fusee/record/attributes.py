@@ -1,7 +1,7 @@
-"""Search attributes: what a run can be found by beside its own facts.
+"""Search attributes: the values that an application attaches to a run in order to find it.
 
-A value is kept with its kind, since a moment is a number of microseconds here and must not compare
-with amounts. Whole numbers and others are one kind: people ask for `Total > 100` in either case.
+Each value is stored with its kind, because a time is stored as microseconds and must not be
+compared with numbers. Ints and floats are one kind, so that `Total > 100` matches both.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ Shown = str | int | float | bool | tuple[str, ...] | datetime
 
 
 class AttributeKind(IntEnum):
-    """What compares with what."""
+    """The type of a search attribute. Only values of the same kind can be compared."""
 
     TEXT = 1
     LIST = 2
-    """Of texts, asked one by one."""
+    """A list of strings. A query tests each item separately."""
     NUMBER = 3
     BOOL = 4
     TIME = 5
@@ -29,14 +29,14 @@ class AttributeKind(IntEnum):
 
 
 class Attribute(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One value with its kind."""
+    """The value of one search attribute, with its kind."""
 
     kind: int
     value: str | int | float | bool | tuple[str, ...]
 
     @property
     def shown(self) -> Shown:
-        """The value as users know it."""
+        """The value as users see it: a time is a `datetime`."""
         if self.kind == AttributeKind.TIME:
             assert isinstance(self.value, int)
             return instant(self.value)
@@ -46,11 +46,11 @@ class Attribute(msgspec.Struct, frozen=True, array_like=True, gc=False):
 Attributes = dict[str, Attribute]
 """The attributes of a run, by name."""
 Changes = dict[str, Attribute | None]
-"""What changes at a run; None takes an attribute away."""
+"""Changes to a run's attributes, by name. None removes an attribute."""
 
 
 def changed(attributes: Attributes, changes: Changes) -> Attributes:
-    """Return attributes after changes, sorted: the same bytes in whatever turns they came."""
+    """Return the attributes with the changes applied, sorted so that the encoding is canonical."""
     after: Changes = {**attributes, **changes}
     return {name: value for name, value in sorted(after.items()) if value is not None}
 
@@ -60,19 +60,20 @@ _decode = msgspec.json.Decoder(Attributes).decode
 
 
 def attributes_text(attributes: Attributes) -> str:
-    """Return attributes as a run store keeps them with their run; nothing is the empty text."""
+    """Return attributes as the JSON that the run store keeps, or "" if there are none."""
     return _encode(attributes).decode() if attributes else ""
 
 
 def read_attributes(text: str) -> Attributes:
-    """Return the attributes of a text."""
+    """Return the attributes that `attributes_text` has encoded."""
     return _decode(text) if text else {}
 
 
 def size_bytes_of(changes: Changes) -> int:
-    """Return what changes count for in the size of a journal.
+    """Return how many bytes the changes add to the size of a journal.
 
-    Not by an encoder, which may change: a replay has to find the same for ever (J-7).
+    This does not use an encoder, whose output may change: every future replay must compute the same
+    size (J-7).
     """
     size_bytes = 0
     for name, attribute in changes.items():

@@ -32,10 +32,10 @@ exact_names: ContextVar[bool] = ContextVar("fusee.exact_names", default=False)
 
 
 def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:
-    """Return what `find` has under a recorded "module:qualname", or under its name of today.
+    """Return what `find` has under a recorded "module:qualname", or under its current name.
 
-    A class of an earlier script is looked for in the module of the replayed workflow, and then in
-    all modules that define workflows. If several of those have different classes of that name, the
+    For a class of an earlier script, this tries the module of the replayed workflow, and then all
+    modules that define workflows. If several of those have different classes of that name, the
     result is None.
     """
     if (found := find(name)) is not None:

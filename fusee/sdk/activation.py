@@ -1,8 +1,8 @@
-"""One loaded run: its code on its own deterministic loop, turned by the engine.
+"""`Activation`, the code of one run in memory, on its own deterministic event loop.
 
-The engine calls `begin` and `deliver`; the code calls operations, which are numbered and
-compared by the journal machine and left in `pending` for the engine to set in motion.
-Nothing here starts anything by itself.
+The engine calls `begin` and `deliver`, and each call is one turn. When the code calls an operation,
+the journal machine gives it a position, and on replay compares it with the journal. The operation
+then waits in `pending` for the engine to start it. This module starts nothing by itself.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 AnyOp = Op[Any] | TimerOp
 VALUE = Outcome.VALUE
 PARKED = -1
-"""Instead of a position: the operation of a run that leaves memory."""
+"""The position of an operation that is not recorded, as when its run is leaving memory."""
 STEP = OpKind.STEP
 _RETURNED = Called("returned", "")
 
@@ -70,7 +70,7 @@ class RunServices(Protocol):
     def stage(
         self, run: RunState, position: int, target_id: str, name: str, payload: bytes
     ) -> None:
-        """Add a signal for another run to the present turn. Raises what the sender shall see."""
+        """Add a signal for another run to the current turn. Errors go to the sending code."""
         ...
 
     def begin_next(
@@ -90,7 +90,7 @@ class RunServices(Protocol):
 
 
 class _Part(Protocol):
-    """A facility of a run that refers back to its activation until it is closed."""
+    """A helper object that refers back to its activation until it is closed."""
 
     def close(self) -> None: ...
 
@@ -102,8 +102,9 @@ OpT = TypeVar("OpT", bound=Op[Any])
 class Activation:
     """The code of one run in memory. Implements `engine.program.Program`.
 
-    Most runs never log, draw, answer a query or set an attribute. Each of those parts is made on
-    first use, since every object of a waiting run also costs time in the garbage collector (SP-5).
+    Most runs never log, draw a random value, answer a query or set a search attribute. Each of
+    those helpers is created on first use, because every object of a waiting run costs time in the
+    garbage collector (SP-5).
     """
 
     def __init__(
@@ -117,7 +118,8 @@ class Activation:
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
         self.said: list[tuple[int, str]] = []
-        """Log lines since the last `take_said`: one list, looked at after every turn."""
+        """The log lines since the last `take_said`. The engine checks this list after every
+        turn."""
         self._workflow = workflow
         self._run = run
         self._services = services
@@ -127,7 +129,7 @@ class Activation:
         self.called: list[AnyOp] = []
         self.cancelled: list[PendingOp] = []
         self._main: Any = None
-        # Empty: what the application's context holds differs between the first life and a replay.
+        # Empty, because the application's context variables may differ on replay.
         self._variables = VarContext()
         self._parts: tuple[_Part, ...] = ()
 
@@ -140,7 +142,7 @@ class Activation:
 
     @cached_property
     def search(self) -> Described:
-        """The search attributes of the run, as far as its code has come."""
+        """The search attributes of the run, at the point that its code has reached."""
         return self._keep(Described(self, self._run.facts().attributes))
 
     @cached_property
@@ -159,7 +161,7 @@ class Activation:
         return continue_as_new.Unseen(self.run_log.error)
 
     def _keep(self, part: Part) -> Part:
-        """Have a part closed when the run leaves memory; at once if it has left."""
+        """Register a helper to be closed on eviction. Close it now if the run is evicted."""
         if self.loop.host is GONE:
             part.close()
         else:
@@ -184,7 +186,7 @@ class Activation:
             self._after_turn()
 
     def deliver(self, arrival: OpResult) -> None:
-        """Hand over one outcome and run the code until it waits again."""
+        """Deliver one outcome, and run the code until it waits again."""
         op = self.pending.pop(arrival.position, None)
         if op is None:
             self.machine.unexpected(arrival.position)
@@ -206,7 +208,7 @@ class Activation:
             self._after_turn()
 
     def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
-        """Settle an operation from its record; False when the record does not fit the code."""
+        """Complete an operation from its record. Return False if the record does not fit."""
         token = replayed_module.set(self._workflow.__module__)
         try:
             op.arrive(arrival)
@@ -221,7 +223,7 @@ class Activation:
         return True
 
     def _after_turn(self) -> None:
-        """See whether the code has ended or is stuck, and log the errors that nobody awaits."""
+        """Check whether the code has ended or is stuck, and log errors that were not awaited."""
         if self._main.done() and self.ending is None:
             self._end(self._main)
         if self.continued_at is not None and self.ending is None:
@@ -231,7 +233,7 @@ class Activation:
             self.run_log.unheard(self.loop.take_errors())
 
     def _end(self, main: Any) -> None:
-        """The main task is done: what the run's last record will say."""
+        """Set `ending` from the main task, which is done."""
         error = error_of(main)
         if self.loop.has_asyncgens and not is_over(error, self._workflow, self.loop):
             return
@@ -256,36 +258,36 @@ class Activation:
         return RunOutcome(Status.COMPLETED, payload, _RETURNED)
 
     def rest(self) -> Called:
-        """Say what the code does now: waits for what, returned, or raised what."""
+        """Describe the code's current state: what it waits for, or that it returned or raised."""
         return rest_of(self.ending, self.pending, self._main, self._workflow.fn)
 
     def take_cancelled(self) -> list[PendingOp]:
-        """Return `cancelled` and begin a new list."""
+        """Return the cancelled operations, and clear the list."""
         cancelled, self.cancelled = self.cancelled, []
         return cancelled
 
     def take_said(self) -> list[tuple[int, str]]:
-        """Return what was said, and forget it."""
+        """Return the collected log lines, and clear the list."""
         said = self.said.copy()
         self.said.clear()
         return said
 
     def query(self, name: str, payload: bytes) -> bytes:
-        """Answer a query from the code's present state."""
+        """Answer a query from the code's current state."""
         return self.queries.answer(self._workflow.name, name, payload)
 
     @property
     def spoiled(self) -> bool:
-        """Whether a query handler has changed the state that it was to read."""
+        """Whether a query handler has changed the run's state."""
         return self.queries.spoiled
 
     def evict(self) -> list[str]:
-        """Unwind the code without running any of its effects; return names that refused."""
+        """Unwind the code without any effects. Return the names of tasks that did not stop."""
         if _get_running_loop() is self.loop:
             # The run's own turn has just ended and left its loop current for the next one.
             _set_running_loop(None)
         refused = self.loop.evict()
-        # Nothing of an evicted run may keep the rest of it alive until a cycle is collected.
+        # Break the reference cycles, so that the run is freed without the garbage collector.
         self.loop.host = GONE
         for part in self._parts:
             part.close()
@@ -302,14 +304,14 @@ class Activation:
         return self.machine.now_us
 
     def start_timer(self, due_us: int, fire: Callable[[], None], name: str) -> int:
-        """A durable timer for `asyncio.sleep`, `timeout`, `call_later`."""
+        """Schedule a durable timer for `asyncio.sleep`, `asyncio.timeout` or `call_later`."""
         position = self._schedule(OpKind.SLEEP, name, b"", due_us)
         op = TimerOp(position, self.machine.recorded_due_us(position) or due_us, name, fire)
         self._add(op)
         return position
 
     def cancel_timer(self, position: int) -> None:
-        """The code cancelled a timer: it is gone, without a record."""
+        """Drop a timer that the code has cancelled. Nothing is recorded."""
         op = self.pending.pop(position, None)
         if op is not None:
             op.cancel_requested = True
@@ -325,7 +327,7 @@ class Activation:
         kwargs: dict[str, Any],
         options: StepOptions,
     ) -> Op[Any]:
-        """Number a step; it runs when the engine opens its gate."""
+        """Schedule a step. The engine starts it once the records before it are durable."""
         if name is None:
             name = options.name or spec.name
         data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
@@ -356,7 +358,7 @@ class Activation:
         codec: Codec | None = None,
         default: Any = NO_DEFAULT,
     ) -> OpT:
-        """Number an operation whose outcome comes in a later turn, and return its handle.
+        """Schedule an operation whose outcome comes in a later turn, and return its handle.
 
         `data` is its recorded input, `due_us` its timer, and `codec` decodes its result. After the
         turn the engine passes the handle to the `OpHandler` of `kind`.
@@ -391,7 +393,7 @@ class Activation:
         return recorded
 
     def call_yield(self, name: str) -> Op[None]:
-        """Return an operation that ends within the turn: nothing to number, nothing to record."""
+        """Return an operation that completes within this turn, and is not recorded."""
         self._check_may_call("sleep")
         op: Op[None] = Op(self, OpKind.SLEEP, PARKED, name)
         if not self.loop.evicting and self.machine.mismatch is None:
@@ -399,7 +401,7 @@ class Activation:
         return op
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:
-        """Number a message to another run; its outcome is known at once."""
+        """Send a signal to another run. The outcome is known within this turn."""
         position = self._schedule(OpKind.MESSAGE, f"{name} to {target_id}", payload, 0)
         op: Op[None] = Op(self, OpKind.MESSAGE, position, name)
         if position == PARKED:
@@ -422,23 +424,23 @@ class Activation:
     def call_continue(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
     ) -> continue_as_new.Continuation:
-        """Return what the code has to return for the run to continue as a new one."""
+        """Return the value that the code must return to continue as a new run."""
         self._check_may_call("continue_as_new")
         continue_as_new.check_nothing_pending(self.pending.values())
         start = self._services.begin_next(self._run, self.search, args, kwargs, version)
         site = self.continued_at = self.unseen.site = self.machine.locate()
         return continue_as_new.Continuation(start, site, self.run_log.error)
 
-    # ------------------------------------------------------------ inside
+    # ------------------------------------------------------------ helpers
 
     def _is_mute(self) -> bool:
         return self.machine.replaying or self.loop.evicting
 
     def _check_may_call(self, what: str) -> None:
-        """Raise unless code of this run is running and may have effects.
+        """Raise unless this run's code is executing and may call operations.
 
-        Returns for code that leaves memory and calls again for ever: it gets an operation that
-        never has an outcome.
+        During eviction the call raises `Evicted`. It returns only for code that keeps catching that
+        and calling again, which then gets an operation that never completes.
         """
         if self.loop.evicting or self.machine.mismatch is not None:
             self.loop.evicted_call()
@@ -467,7 +469,7 @@ class Activation:
         return position
 
     def check_may_record(self, what: str) -> bool:
-        """Do as `_check_may_call`; return False where the call is to succeed without an effect."""
+        """Like `_check_may_call`, but return False if the call must succeed without an effect."""
         self._check_may_call(what)
         return not self.loop.evicting and self.machine.mismatch is None
 
@@ -476,7 +478,7 @@ class Activation:
         self.called.append(op)
 
     def op_cancelled(self, op: Op[Any]) -> None:
-        """The code cancelled an operation. Only a step with effects still has an outcome."""
+        """Handle an operation that the code has cancelled. One with effects stays pending."""
         if self.pending.get(op.position) is not op:
             return
         if op.read_only or not OP_TRAITS[op.kind].has_effects:
@@ -492,7 +494,8 @@ class Activation:
 
 
 class LegacyActivation(Activation):
-    """The code of a run that was started below the newest format level, and keeps to its own."""
+    """The code of a run that started below the newest format level, and keeps that level's
+    rules."""
 
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
@@ -500,11 +503,11 @@ class LegacyActivation(Activation):
         call_at_level(self.format_level, super().begin, input_payload)
 
     def deliver(self, arrival: OpResult) -> None:
-        """Hand over one outcome and run the code until it waits again."""
+        """Deliver one outcome, and run the code until it waits again."""
         call_at_level(self.format_level, super().deliver, arrival)
 
     def query(self, name: str, payload: bytes) -> bytes:
-        """Answer a query from the code's present state."""
+        """Answer a query from the code's current state."""
         return call_at_level(self.format_level, super().query, name, payload)
 
     def call_step(

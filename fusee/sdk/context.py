@@ -1,4 +1,4 @@
-"""`Context`: what workflow code calls. Every operation is numbered when it is called."""
+"""`Context`, the `ctx` argument of a workflow. Each operation gets its position when called."""
 
 from __future__ import annotations
 
@@ -36,7 +36,14 @@ _Wait: type[WaitOp[Any]] = WaitOp
 
 
 class RunIdentity(msgspec.Struct, frozen=True):
-    """Who a run is, for its own code."""
+    """The identity of a run, as `ctx.info` gives it.
+
+    Attributes:
+        id: The workflow ID.
+        ordinal: The number of this run among those of its ID, from 1.
+        workflow: The workflow's name.
+        version: The workflow version that the run started with.
+    """
 
     id: str
     ordinal: int
@@ -45,7 +52,11 @@ class RunIdentity(msgspec.Struct, frozen=True):
 
 
 class Context:
-    """The workflow's side of the engine. One per run; `options` returns variants of it."""
+    """The first argument of a workflow, through which it calls durable operations.
+
+    Attributes:
+        info: The run's ID, ordinal, workflow name and version.
+    """
 
     __slots__ = ("_activation", "_options", "info")
 
@@ -75,12 +86,22 @@ class Context:
     def step(self, fn: Any, /, *args: Any, **kwargs: Any) -> Op[Any]:
         """Run a function durably: `ctx.step(charge, quote)` or `ctx.step("charge", pay, quote)`.
 
-        Numbered now. The function runs when everything before it is durable (read-only
-        steps at once); its result is durable before any later step's function runs.
+        The step is recorded at this call, whether or not you await it. The function starts once all
+        earlier records are durable, or at once if the step is read-only. Its result is durable
+        before the function of any later step starts, unless that step is read-only.
 
-        Awaited, it returns what the function returned, or raises what that raised: instead of it
-        `RetriesExhausted` after the last attempt of a `Retry`, `StepTimeout`, or `StepFailed` where
-        the class is not known here. Raises `TypeError` now for arguments that do not fit.
+        Args:
+            fn: The function. To name the step, pass the name here and the function next.
+            *args: The function's positional arguments, which are recorded.
+            **kwargs: The function's keyword arguments, which are recorded.
+
+        Returns:
+            A handle. Awaiting it returns the function's result or raises its exception. It raises
+            `RetriesExhausted` after the last attempt of a `Retry`, `StepTimeout` after a timeout,
+            and `StepFailed` if the exception's class is not imported in this process.
+
+        Raises:
+            TypeError: If the arguments do not fit the function, or cannot be stored.
         """
         name = None
         if type(fn) is str:
@@ -100,16 +121,32 @@ class Context:
         timeout: Duration | None = None,
         read_only: bool | None = None,
     ) -> Context:
-        """Return a context whose steps have these options; see `fusee.step`."""
+        """Return a context whose steps use these options instead of those of `@step`.
+
+        Args:
+            name: The name of its steps and sleeps in the journal.
+            retry: The retry policy.
+            timeout: The time limit of one attempt.
+            read_only: Whether the steps change nothing outside the process; see `fusee.step`.
+
+        Returns:
+            A new context for the same run. Options that are None keep their current values.
+        """
         options = make_options(name, retry, timeout, read_only).over(self._options)
         return Context(self._activation, self.info, options)
 
     # ------------------------------------------------------------ time
 
     def sleep(self, duration: Duration, *, name: str = "") -> Op[None]:
-        """Sleep durably: "10m", a timedelta or seconds.
+        """Sleep durably. The timer survives restarts.
 
-        0, and anything negative, lets the run's other tasks go on and records nothing.
+        Args:
+            duration: A string such as "10m", a timedelta, or seconds. A duration of zero or less
+                only lets the run's other tasks run, and records nothing.
+            name: A name for the sleep in the journal.
+
+        Returns:
+            A handle to await.
         """
         activation, duration_us, name = self._activation, to_us(duration), self._sleep_name(name)
         if duration_us == 0:
@@ -118,7 +155,15 @@ class Context:
         return activation.schedule(_Sleep, OpKind.SLEEP, name, due_us=due_us)
 
     def sleep_until(self, instant: datetime, *, name: str = "") -> Op[None]:
-        """Sleep until an aware datetime; one in the past is now."""
+        """Sleep durably until a point in time.
+
+        Args:
+            instant: A datetime with a time zone. If it is in the past, the sleep ends at once.
+            name: A name for the sleep in the journal.
+
+        Returns:
+            A handle to await.
+        """
         # 0 stands for "no timer" in the journal.
         due_us = max(1, instant_us(instant))
         return self._activation.schedule(
@@ -129,22 +174,22 @@ class Context:
         return check_name(name, what="name of a sleep") if name else self._options.name or ""
 
     def now(self) -> datetime:
-        """Return the time, in UTC: journaled, never going back within a run."""
+        """Return the current time in UTC. It is recorded, and never goes back within a run."""
         return instant(self._activation.draws.now_us())
 
-    # ------------------------------------------------------------ chance
+    # ------------------------------------------------------------ randomness
 
     def random(self) -> float:
-        """Return a journaled random number in [0, 1)."""
+        """Return a recorded random number in [0, 1)."""
         return self._activation.draws.random()
 
     @property
     def rng(self) -> Random:
-        """A `random.Random` of this run, seeded by one journaled draw at first use."""
+        """The run's own `random.Random`. Its seed is recorded when it is first used."""
         return self._activation.draws.rng()
 
     def uuid4(self) -> uuid.UUID:
-        """Return a journaled random UUID."""
+        """Return a recorded random UUID."""
         return uuid.UUID(bytes=self._activation.draws.uuid())
 
     # ------------------------------------------------------------ messages
@@ -166,10 +211,17 @@ class Context:
         timeout: Duration | None = None,
         default: Any = NO_DEFAULT,
     ) -> Op[Any]:
-        """Wait for the next signal of a name; the oldest waiter gets the oldest signal.
+        """Wait for the next unread signal of a name. The oldest wait gets the oldest signal.
 
-        When `timeout` passes first: `default` if given, else TimeoutError. The signal that
-        comes later stays readable.
+        Args:
+            signal: A `Signal`, or its name.
+            timeout: How long to wait. The default is no limit. A signal that comes later stays
+                unread, and a later wait receives it.
+            default: The result if the timeout passes.
+
+        Returns:
+            A handle. Awaiting it returns the signal's value. If the timeout passes and there is no
+            `default`, it raises `TimeoutError`.
         """
         activation = self._activation
         due_us = 0 if timeout is None else activation.machine.until_us(to_us(timeout))
@@ -187,16 +239,26 @@ class Context:
     @overload
     def signals(self, signal: str) -> AsyncIterator[Any]: ...
     async def signals(self, signal: Receiving[Any] | str) -> AsyncIterator[Any]:
-        """Iterate over signals of a name as they come. Leaving the loop loses nothing."""
+        """Iterate over the signals of a name as they arrive. Leaving the loop loses no signal.
+
+        Args:
+            signal: A `Signal`, or its name.
+
+        Yields:
+            The value of each signal, oldest first.
+        """
         typed = signal_of(signal)
         while True:
             yield await self.wait_for(typed)
 
     def on_query(self, query: Query[I, O] | str) -> Callable[[Callable[..., O]], Callable[..., O]]:
-        """Register the handler of a query: `@ctx.on_query(cart)`.
+        """Return a decorator that registers the handler of a query: `@ctx.on_query(cart)`.
 
-        Register before the first await to see every one. A handler is a plain `def` that takes the
-        query's value, or nothing, and changes nothing.
+        Register handlers before the first `await`, so that no query finds them missing. A handler
+        is a plain `def` that takes the query's input, or no argument, and changes nothing.
+
+        Args:
+            query: A `Query`, or its name.
         """
 
         def register(handler: Callable[..., O]) -> Callable[..., O]:
@@ -206,43 +268,59 @@ class Context:
         return register
 
     def external(self, workflow_id: str) -> ExternalRun:
-        """Return another run, to send it signals."""
+        """Return a handle through which this run can signal another one.
+
+        Args:
+            workflow_id: The workflow ID of the other run.
+        """
         return ExternalRun(self._activation, check_id(workflow_id))
 
     def set_search(self, *changes: SearchChange) -> None:
-        """Change what this run is found by: `ctx.set_search(customer.set("anna"), due.unset())`.
+        """Change the run's search attributes: `ctx.set_search(customer.set("anna"), due.unset())`.
 
-        Raises `ValueError` when the run would have more than 64 attributes.
+        Args:
+            *changes: The results of `SearchKey.set` and `SearchKey.unset`.
+
+        Raises:
+            ValueError: If the run would have more than 64 attributes.
         """
         self._activation.search.change(collect(changes))
 
-    # ------------------------------------------------------------ a long life
+    # ------------------------------------------------------------ long runs
 
     def journal_size(self) -> int:
-        """Return how many operations the run has called so far; 100,000 are the most."""
+        """Return how many operations the run has called so far. The limit is 100,000."""
         return self._activation.machine.position
 
     @property
     def should_continue_as_new(self) -> bool:
-        """Whether the run has 10,000 operations, or 16 MiB of their inputs and outcomes.
+        """Whether the journal has reached 10,000 operations, or 16 MiB of inputs and outcomes.
 
-        All of that is replayed when the run comes back into memory.
+        The whole journal is replayed each time the run is loaded, so a longer one makes that slow.
         """
         return self._activation.machine.has_enough
 
     def continue_as_new(self, *args: Any, version: str | None = None, **kwargs: Any) -> R:  # type: ignore[type-var]
-        """End this run and begin the next one of its ID: `return ctx.continue_as_new(state)`.
+        """End this run and start the next one of its ID: `return ctx.continue_as_new(state)`.
 
-        The next run has these arguments, an empty journal, new keys and the signals that nobody has
-        read. Whoever waits for the result waits for the last run's. `version` is that of another
-        registered version of this workflow. The arguments are taken as they are now; if they do not
-        fit, this call raises.
+        The next run gets these arguments, an empty journal, new idempotency keys, and the signals
+        that are still unread. A caller that waits for the result gets that of the last run. After
+        this call, no wait of this run receives a signal, not even in a `finally` block.
 
-        From this call on no wait of this run is given a signal, also not in a `finally`.
+        The run ends only after its cancelled steps, and the steps of a later `finally` block, have
+        finished, as with any other `return`.
 
-        It must be returned: else an error is logged, and the run fails. Raises `PendingAtContinue`
-        while steps are under way that are neither read-only nor cancelled. For cancelled ones, and
-        those of a `finally` that runs later, the run waits as any that returns.
+        Args:
+            *args: The next run's positional arguments. They are copied at this call.
+            version: Another registered version of this workflow for the next run.
+            **kwargs: The next run's keyword arguments.
+
+        Returns:
+            A value that the workflow must return. Otherwise an error is logged and the run fails.
+
+        Raises:
+            PendingAtContinue: If a step is pending that is neither read-only nor cancelled.
+            PayloadMismatch: If the arguments do not fit the workflow.
         """
         if version is not None:
             check_name(version, what="workflow version")
@@ -251,12 +329,13 @@ class Context:
 
     @property
     def log(self) -> RunLog:
-        """A logger whose lines appear once, when what they tell is durable; mute on replay."""
+        """The run's logger. It emits each line once, when its turn is durable, and not on
+        replay."""
         return self._activation.run_log
 
 
 class ExternalRun:
-    """Another run of the same log, as workflow code sees it."""
+    """Another run of the same engine or group, as `ctx.external` returns it."""
 
     __slots__ = ("_activation", "id")
 
@@ -271,9 +350,15 @@ class ExternalRun:
     @overload
     def signal(self, signal: str, value: Any = None, /) -> Op[None]: ...
     def signal(self, signal: Sending[Any] | str, value: Any = None, /) -> Op[None]:
-        """Signal the run; durable together with this run's own record.
+        """Send a signal to the run. It becomes durable together with this run's own record.
 
-        Raises `RunNotFound`, `WorkflowFinished` or `Backlogged` when awaited.
+        Args:
+            signal: A `Signal`, or its name.
+            value: The signal's value.
+
+        Returns:
+            A handle. Awaiting it raises `RunNotFound`, `WorkflowFinished` or `Backlogged` if the
+            run could not take the signal.
         """
         typed = signal_of(signal)
         return self._activation.call_message(self.id, typed.name, typed.encode(value))

@@ -1,4 +1,4 @@
-"""`current_step()`: what a step function may know about itself."""
+"""`current_step()`, through which a step function learns about its current attempt."""
 
 from __future__ import annotations
 
@@ -9,22 +9,23 @@ from fusee.loop.workflow_loop import in_workflow_code
 
 
 class StepContext:
-    """One attempt of a step, as its function sees it."""
+    """The current attempt of a step. Get it with `current_step()`."""
 
     attempt: int
-    """Number of this attempt, from 1; runs repeated after a crash keep their number."""
+    """The number of this attempt, from 1. A call that is repeated after a crash keeps its
+    number."""
     deadline: float | None = None
-    """Monotonic time (`time.monotonic()`) at which this attempt times out, None for never."""
+    """The `time.monotonic()` at which this attempt times out, or None if it has no timeout."""
     cancelled: bool = False
-    """Whether this attempt was asked to stop. Sync functions look at it from time to time."""
+    """Whether this attempt was asked to stop. A synchronous function should check it regularly."""
 
     @property
     def key(self) -> str:
-        """Idempotency key "id/ordinal/position": the same on every attempt and after crashes."""
+        """The idempotency key, "id/ordinal/position". Retries and crashes do not change it."""
         raise NotImplementedError
 
     def raise_if_cancelled(self) -> None:
-        """Raise `StepCancelled` when this attempt was asked to stop."""
+        """Raise `StepCancelled` if this attempt was asked to stop."""
         if self.cancelled:
             raise StepCancelled(f"step {self.key} was asked to stop")
 
@@ -33,16 +34,18 @@ CURRENT: ContextVar[StepContext] = ContextVar("fusee_current_step")
 
 
 def current_step() -> StepContext:
-    """Return the context of the running step.
+    """Return the context of the step that is calling this function.
 
-    Raises `IllegalInWorkflow` in workflow code and `RuntimeError` elsewhere.
+    Raises:
+        IllegalInWorkflow: If workflow code calls it.
+        RuntimeError: If it is called anywhere else outside a step.
     """
     if in_workflow_code():
         raise IllegalInWorkflow(
-            "current_step() in workflow code: was a step's function called directly? then call it "
-            "by ctx.step(function, ...); workflow code knows itself by ctx.info"
+            "current_step() in workflow code: if you called a step function directly, use "
+            "ctx.step(function, ...) instead; for the run's own identity, use ctx.info"
         )
     try:
         return CURRENT.get()
     except LookupError:
-        raise RuntimeError("current_step() works inside a step function only") from None
+        raise RuntimeError("current_step() works only inside a step function") from None

@@ -1,4 +1,4 @@
-"""A run's main task: where it is, what it raised, and what it has left to be closed."""
+"""Inspect the main task of a run: where it waits, what it raised, and whether it is finished."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def error_of(main: Any) -> BaseException | None:
-    """Return what the ended main task raised, None when it returned."""
+    """Return the exception of a main task that is done, or None if it returned."""
     if main.cancelled():
         text = "the workflow cancelled its own task though nobody asked the run to stop"
         return StepCancelled(text, spontaneous=True)
@@ -27,9 +27,10 @@ def error_of(main: Any) -> BaseException | None:
 
 
 def is_over(error: BaseException | None, workflow: Workflow[Any, Any], loop: WorkflowLoop) -> bool:
-    """Whether code has nothing left to close after its main task ended, by `error` if any.
+    """Return whether the code has no async generators left to close after its main task ended.
 
-    A run that is to be held closes nothing: mended code goes on before the error.
+    `error` is the task's exception, if any. A run that will be held closes nothing, because the
+    corrected code resumes before the error.
     """
     if error is not None and (isinstance(error, Evicted) or workflow.hold_reason(error)):
         return True
@@ -39,7 +40,7 @@ def is_over(error: BaseException | None, workflow: Workflow[Any, Any], loop: Wor
 def rest_of(
     ending: RunOutcome | None, pending: Mapping[int, Any], main: Any, fn: Callable[..., Any]
 ) -> Called:
-    """Say what the code does now: waits for what, returned, or raised what."""
+    """Describe the code's current state: what it waits for, or that it returned or raised."""
     if ending is not None:
         called = ending.called
         return called if called.source else called.at(definition_site(fn))

@@ -1,11 +1,11 @@
-"""Typed names of messages: `Signal[bool]("review")`, `Query[None, Cart]("cart")`.
+"""Typed signals and queries: `Signal[bool]("review")` and `Query[None, Cart]("cart")`.
 
-Module-level objects that sender and workflow share, so that both agree on the name and the
-type checker sees a wrong value. The type argument is read when the first value is encoded.
+The sender and the workflow share one module-level object, so they agree on the name, and a type
+checker can reject a wrong value. The type argument is read when the first value is encoded.
 
-Calls take protocols, not these classes: what sends is contravariant (a wrong value is refused
-and not widened to `object`), what receives is covariant (`print(await ctx.wait_for(review))`
-asks for any object).
+Methods take the protocols of this module instead of the classes. The sending side is contravariant,
+so that a wrong value is rejected instead of being widened to `object`. The receiving side is
+covariant, so that `print(await ctx.wait_for(review))` is accepted.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ T_contra = TypeVar("T_contra", contravariant=True)
 
 
 class Sending(Protocol[T_contra]):
-    """A message that takes values of a type."""
+    """A signal, as its sender uses it."""
 
     name: str
 
@@ -36,7 +36,7 @@ class Sending(Protocol[T_contra]):
 
 
 class Receiving(Protocol[T_co]):
-    """A message that brings values of a type."""
+    """A signal, as the workflow that waits for it uses it."""
 
     name: str
 
@@ -46,7 +46,7 @@ class Receiving(Protocol[T_co]):
 
 
 class Asking(Protocol[T_contra, T_co]):
-    """A question that takes a value and brings another."""
+    """A query, as its caller uses it."""
 
     name: str
 
@@ -60,21 +60,29 @@ class Asking(Protocol[T_contra, T_co]):
 
 
 def _type_arguments(message: object, count: int) -> tuple[Any, ...]:
-    """Return the arguments of `Signal[bool]("review")`, Any where it was written bare."""
+    """Return the type arguments of `Signal[bool]("review")`, with `Any` for missing ones."""
     alias = getattr(message, "__orig_class__", None)
     found = get_args(alias) if alias is not None else ()
     return tuple(Any if isinstance(a, TypeVar) else a for a in found) or (Any,) * count
 
 
 class Signal(Generic[T]):
-    """A message into a run, without an answer. Compared and journaled by name."""
+    """The name and the value type of a signal, which is a durable message to a run.
+
+    Define it at module level, as in `review = fusee.Signal[bool]("review")`. Send it with
+    `run.signal(review, True)`, and receive it with `ctx.wait_for(review)`. The journal identifies a
+    signal by its name alone.
+
+    Args:
+        name: The signal's name.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = check_name(name, what="signal name")
 
     @cached_property
     def codec(self) -> Codec:
-        """How values of this signal become payloads."""
+        """The codec of the signal's value type."""
         (annotation,) = _type_arguments(self, 1)
         return codec_for(annotation, where=f"signal '{self.name}'")
 
@@ -94,14 +102,22 @@ class Signal(Generic[T]):
 
 
 class Query(Generic[I, O]):
-    """A question to a run: reads its state, changes nothing."""
+    """The name and the types of a query, which reads a run's state without changing it.
+
+    Define it at module level, as in `cart = fusee.Query[None, Cart]("cart")`. The type arguments
+    are those of the input and of the answer. Handle it with `@ctx.on_query(cart)`, and call it with
+    `run.query(cart)`.
+
+    Args:
+        name: The query's name.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = check_name(name, what="query name")
 
     @cached_property
     def codecs(self) -> tuple[Codec, Codec]:
-        """How the input and the answer of this query become payloads."""
+        """The codecs of the query's input and of its answer."""
         given, answer = _type_arguments(self, 2)
         where = f"query '{self.name}'"
         return codec_for(given, where=where), codec_for(answer, where=where)
@@ -120,7 +136,7 @@ class Query(Generic[I, O]):
 
 
 def signal_of(signal: Sending[Any] | Receiving[Any] | str) -> Signal[Any]:
-    """Return a signal for a typed object or a bare name."""
+    """Return a `Signal` unchanged, or an untyped one for a name."""
     if isinstance(signal, Signal):
         return signal
     if isinstance(signal, str):
@@ -129,7 +145,7 @@ def signal_of(signal: Sending[Any] | Receiving[Any] | str) -> Signal[Any]:
 
 
 def query_of(query: Asking[Any, Any] | str) -> Query[Any, Any]:
-    """Return a query for a typed object or a bare name."""
+    """Return a `Query` unchanged, or an untyped one for a name."""
     if isinstance(query, Query):
         return query
     if isinstance(query, str):

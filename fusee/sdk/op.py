@@ -1,4 +1,4 @@
-"""`Op`: the handle of one operation, numbered when it was called, awaited when you like."""
+"""`Op`, the future of one operation. It gets its position when it is called, not when awaited."""
 
 from __future__ import annotations
 
@@ -29,22 +29,26 @@ _future_init = cast("Any", Future).__init__
 STEP = OpKind.STEP
 
 NO_DEFAULT: Any = object()
-"""A wait without default: its timeout raises."""
+"""Marks a wait without a default, whose timeout raises `TimeoutError`."""
 
 
 class OpOwner(Protocol):
-    """The loaded run an operation belongs to."""
+    """The activation that an operation belongs to."""
 
     loop: WorkflowLoop
     format_level: int
 
     def op_cancelled(self, op: Op[Any]) -> None:
-        """The code has cancelled an operation."""
+        """Note that the code has cancelled an operation."""
         ...
 
 
 class Op(WorkflowFuture[T]):
-    """One operation of a run. A Future: `await`, `gather`, `wait` and `shield` take it."""
+    """The handle of a step, a sleep, a wait or a message.
+
+    It is an `asyncio.Future`, so `await`, `gather`, `wait` and `shield` accept it. The operation
+    starts whether or not you await it.
+    """
 
     __slots__ = (
         "_late",
@@ -83,17 +87,24 @@ class Op(WorkflowFuture[T]):
         self._waiters: tuple[WorkflowFuture[None], ...] = ()
         self._late: tuple[bool, Any] | None = None
 
-    def __bool__(self) -> None:  # Not NoReturn: mypy would look at no code behind an `if op:`.
-        """Refuse: a forgotten `await` would take every answer for yes."""
+    def __bool__(self) -> None:  # With NoReturn, mypy would skip the code after an `if op:`.
+        """Raise `TypeError`, because a forgotten `await` would make every condition true."""
         raise TypeError(
             f"{operation_text(self.kind, self.name)} is neither true nor false before it is"
             " awaited: write `if await ctx...`; or `if op is not None`, to ask whether there is one"
         )
 
     def cancel(self, msg: Any | None = None) -> bool:
-        """Ask for cancellation: awaiters get CancelledError now.
+        """Cancel the operation. Code that awaits it gets `CancelledError` at once.
 
-        An effectful step that runs is asked to stop; how it really ended is `outcome()`.
+        A running step that is not read-only is asked to stop, but may still finish. Await
+        `outcome()` to learn how it ended.
+
+        Args:
+            msg: The message of the `CancelledError`.
+
+        Returns:
+            False if the operation was already done or cancelled, and True otherwise.
         """
         if not super().cancel(msg):
             return False
@@ -102,41 +113,48 @@ class Op(WorkflowFuture[T]):
         return True
 
     def set_result(self, result: object, /) -> None:
-        """Refuse, as a task does: the real outcome is still to come."""
+        """Raise `RuntimeError`, as a task does: only the engine completes an operation."""
         raise RuntimeError(
             f"{operation_text(self.kind, self.name)} cannot be completed by hand: cancel it, or"
             " wait for a future of your own, from `asyncio.get_running_loop().create_future()`"
         )
 
     def set_exception(self, exception: object, /) -> None:
-        """Refuse, as `set_result` does."""
+        """Raise `RuntimeError`, as `set_result` does."""
         self.set_result(exception)
 
     def read_signal(self, payload: bytes) -> Any:
-        """Return what a signal brings. Raises `DecodeError`."""
-        assert self.codec is not None, "a wait knows the type of its signal"
+        """Decode the payload of a signal for this wait. Raises `DecodeError`."""
+        assert self.codec is not None, "a wait must have a codec"
         level = self.owner.format_level
         if level < NEWEST_LEVEL:  # The engine calls this between turns, but a replay within one.
             return call_at_level(level, self.codec.decode, payload)
         return self.codec.decode(payload)
 
     def yielded(self) -> None:
-        """A sleep of no time is over, unless the code has cancelled it."""
+        """Complete a sleep of zero length, unless the code has cancelled it."""
         if not self.done():
             set_result(self, None)
 
     async def outcome(self) -> T:
-        """Return what a cancelled effectful step really did: its value, or its exception.
+        """Wait for the real result of a step, even if the step was cancelled.
 
-        Raises the step's own exception, or `StepCancelled` when its function did not finish. That
-        is said of a read-only step, a sleep and a wait at once: nothing is heard of them again.
+        For an operation that was not cancelled, this is the same as awaiting it.
+
+        Returns:
+            The value that the step's function returned.
+
+        Raises:
+            StepCancelled: If the function did not finish. A cancelled read-only step, sleep or wait
+                raises this at once, because it records no outcome.
+            Exception: Whatever the function raised.
         """
         if not self.cancelled():
             return await self
         if self.kind is not STEP or self.read_only:
             raise StepCancelled(f"{operation_text(self.kind, self.name)} was cancelled")
         if self._late is None:
-            # A future for each who waits: one that gives up takes nothing from the others.
+            # Each caller gets its own future, so that cancelling one does not affect the others.
             waiter: WorkflowFuture[None] = WorkflowFuture(self.owner.loop)
             self._waiters = (*self._waiters, waiter)
             await waiter
@@ -148,7 +166,7 @@ class Op(WorkflowFuture[T]):
         return result
 
     def arrive(self, arrival: OpResult) -> None:
-        """The operation has its outcome. Raises `DecodeError` when a recorded one does not fit."""
+        """Complete the operation. Raises `DecodeError` if a recorded outcome no longer fits."""
         failed, value = self._read(arrival)
         if not self.cancelled():
             if failed:
@@ -184,7 +202,7 @@ class Op(WorkflowFuture[T]):
 
 
 class WaitOp(Op[T]):
-    """A wait for a signal. `unseen` has its signal while nobody has looked at it (CN-8)."""
+    """A wait for a signal. The signal is listed in `unseen` until the code reads it (CN-8)."""
 
     __slots__ = ("_signal", "unseen")
 
@@ -192,37 +210,37 @@ class WaitOp(Op[T]):
     _signal: int
 
     def arrive(self, arrival: OpResult) -> None:
-        """The wait is over."""
+        """Complete the wait with its signal or its timeout."""
         is_awaited = bool(cast("Any", self)._callbacks)
         super().arrive(arrival)
         if arrival.outcome is Outcome.SIGNAL and not is_awaited:
             self._signal = arrival.number
             self.unseen.numbers.add(arrival.number)
 
-    def _look(self, *, takes: bool) -> None:
-        # Only in a turn: what a query handler looks at no replay knows of (J-7).
+    def _note_read(self, *, takes: bool) -> None:
+        # Only within a turn, because a replay does not repeat what a query handler read (J-7).
         if self.unseen.numbers and self.owner.loop.turning_in:
-            self.unseen.look(getattr(self, "_signal", 0), self.name, takes=takes)
+            self.unseen.note_read(getattr(self, "_signal", 0), self.name, takes=takes)
 
     def done(self) -> bool:
-        """Whether the wait is over: of a signal without a value there is no more to see."""
-        self._look(takes=False)
+        """Return whether the wait is over. This counts as a read: a signal may have no value."""
+        self._note_read(takes=False)
         return super().done()
 
     def add_done_callback(
         self, fn: Callable[[Self], object], /, *, context: VarContext | None = None
     ) -> None:
-        """Have something called when the wait is over: a look, whenever the signal has come."""
-        self._look(takes=False)
+        """Add a callback. This counts as a read, even if the signal came earlier."""
+        self._note_read(takes=False)
         super().add_done_callback(fn, context=context)
 
     def result(self) -> T:
-        """Return what the signal has brought."""
-        self._look(takes=True)
+        """Return the signal's value, which counts as a read."""
+        self._note_read(takes=True)
         return super().result()
 
     def __await__(self) -> Generator[Any, None, T]:
-        self._look(takes=True)
+        self._note_read(takes=True)
         return super().__await__()
 
 
@@ -232,7 +250,7 @@ class StepOp(Op[T]):
     __slots__ = ("args", "kwargs", "retry", "spec", "timeout_s", "variables")
 
     given: bytes | None = None
-    """What the code of today gives, where that is not what was recorded."""
+    """The input that the current code passes, if it differs from the recorded input."""
 
     def __init__(
         self,
@@ -243,7 +261,7 @@ class StepOp(Op[T]):
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> None:
-        # As the constructors above do it: their calls would cost as much as all the rest.
+        # This inlines the base constructors, because calling them would double the cost.
         loop = owner.loop
         self.number = loop.created = loop.created + 1
         _future_init(self, loop=loop)
@@ -265,13 +283,13 @@ class StepOp(Op[T]):
         self.variables: VarContext = copy_context()
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
-        """Take the arguments that the journal holds: a key stands for one input (ST-2).
+        """Use the recorded arguments, so that one idempotency key always has one input (ST-2).
 
-        The code may give others now: it was changed, or takes them from where no journal reaches.
+        The code may now pass other arguments, because it was changed or reads unrecorded state.
         """
         if recorded is None or recorded == given:
             return
-        with suppress(DecodeError):  # The function itself may take others now.
+        with suppress(DecodeError):  # The function's parameters may have changed.
             signature = self.spec.signature
             layout = signature.layout(self.args, self.kwargs)
             self.args, self.kwargs = signature.decode_step_call(recorded, layout)
@@ -279,7 +297,7 @@ class StepOp(Op[T]):
 
 
 class TimerOp:
-    """A durable timer that asyncio asked for: `asyncio.sleep`, `timeout`, `call_later`."""
+    """A durable timer for `asyncio.sleep`, `asyncio.timeout` or `loop.call_later`."""
 
     __slots__ = ("cancel_requested", "due_us", "fire", "name", "position")
 
@@ -294,6 +312,6 @@ class TimerOp:
         self.cancel_requested = False
 
     def arrive(self, arrival: OpResult) -> None:
-        """The time has come."""
-        assert arrival.outcome is Outcome.VALUE, "a timer brings nothing but its time"
+        """Fire the timer."""
+        assert arrival.outcome is Outcome.VALUE, "a timer cannot fail or time out"
         self.fire()

@@ -1,9 +1,9 @@
-"""Answering queries from the present state of a run's code.
+"""Answer queries from the current state of a run's code.
 
-A handler reads; it may not call operations. One that wakes code of its run all the same (it
-sets an event, starts a task), or cancels something, has changed what replay will not repeat. Then
-the caller gets `ReadOnlyViolation` and the run is `spoiled`: its owner takes it out of memory and
-replays it from its journal, which knows nothing of the query.
+A handler may only read, and may not call operations. A handler that wakes other code of its run, by
+setting an event or starting a task, or that cancels something, has made a change that a replay will
+not repeat. The caller then gets `ReadOnlyViolation`, and the run is marked as `spoiled`. The engine
+evicts it and replays its journal, which has no trace of the query.
 """
 
 from __future__ import annotations
@@ -34,22 +34,22 @@ class Queries:
         self._variables = variables
         self._handlers: dict[str, tuple[Query[Any, Any], Callable[..., Any]]] = {}
         self.answering = False
-        """A handler runs: operations are refused."""
+        """Whether a handler is running, during which operations are refused."""
         self.spoiled = False
-        """A handler has changed the run; only replay gives its true state back."""
+        """Whether a handler has changed the run, so that only a replay can restore its state."""
 
     def register(self, query: Query[Any, Any], handler: Callable[..., Any]) -> None:
-        """Register a handler; the latest of a name serves."""
+        """Register a handler, in place of any earlier one for the same query."""
         if inspect.iscoroutinefunction(handler):
             raise TypeError(f"the handler of {query!r} is async; a query answers at once: use def")
         self._handlers[query.name] = (query, handler)
 
     def close(self) -> None:
-        """Forget all handlers: the code they belong to is gone."""
+        """Drop all handlers, because the run's code has left memory."""
         self._handlers.clear()
 
     def answer(self, workflow: str, name: str, payload: bytes) -> bytes:
-        """Return the answer as a payload. Raises what the caller shall see."""
+        """Call a query's handler and return the answer's payload. Errors go to the caller."""
         known = self._handlers.get(name)
         if known is None:
             names = sorted(self._handlers)
@@ -59,7 +59,7 @@ class Queries:
         given, answer = query.codecs
         args = () if payload in (b"", b"null") else (given.decode(payload),)
         try:
-            value = self._ask(handler, args)
+            value = self._call_handler(handler, args)
         except ReadOnlyViolation:
             raise
         except BaseException as error:
@@ -73,12 +73,12 @@ class Queries:
         try:
             return answer.encode(value)
         except PayloadError as error:
-            # The caller's argument is fine, which the bare error would leave open.
+            # The bare error would not say that the answer is at fault, and not the input.
             raise QueryFailed(
                 f"query {name!r} gave an answer that cannot be sent: {error}"
             ) from error
 
-    def _ask(self, handler: Callable[..., Any], args: tuple[Any, ...]) -> Any:
+    def _call_handler(self, handler: Callable[..., Any], args: tuple[Any, ...]) -> Any:
         """Call a handler as code of this run."""
         loop = self._loop
         created = loop.created
@@ -88,6 +88,6 @@ class Queries:
                 return self._variables.copy().run(handler, *args)
         finally:
             self.answering = False
-            # Futures are numbered, and by their numbers go the orders of sets.
+            # A new future shifts the numbers of later ones, which decide their order in sets.
             if loop.ready or loop.created != created:
                 self.spoiled = True

@@ -10,7 +10,7 @@ from fusee.sdk.workflow import Workflow
 
 
 class Registry:
-    """The workflows an engine was opened with. Several versions of a name may be registered."""
+    """The workflows that an engine was opened with. A name may have several versions."""
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
@@ -36,7 +36,7 @@ class Registry:
         return (w for versions in self._by_name.values() for w in versions.values())
 
     def find(self, name: str, version: str) -> Workflow[Any, Any] | None:
-        """Return the workflow a run started with, None when it is not registered."""
+        """Return the workflow with this name and version, or None if it is not registered."""
         return self._by_name.get(name, {}).get(version)
 
     def newest(self, name: str) -> Workflow[Any, Any]:
@@ -52,7 +52,7 @@ class Registry:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the engine runs no code at all."""
+        """Whether no workflow is registered."""
         return not self._by_name
 
     @property
@@ -66,6 +66,6 @@ class Registry:
 
 
 def _version_order(version: str) -> tuple[tuple[int, int | str], ...]:
-    """Order "2" before "10": digits as numbers, the rest as text."""
+    """Return a sort key that compares digits as numbers, so that "2" comes before "10"."""
     parts = version.replace("-", ".").split(".")
     return tuple((0, int(p)) if p.isdigit() else (1, p) for p in parts)

@@ -1,7 +1,8 @@
-"""`ctx.log`: log lines of workflow code are outputs too.
+"""`ctx.log`, the logger of workflow code.
 
-People act on logs. So a line appears when the turn that wrote it is committed, once, and
-not again on replay. Levels and handlers are those of the logger `fusee.workflow`.
+People act on logs, so a line is an output like any other. It is emitted once, when the turn that
+wrote it is committed, and not again on replay. Levels and handlers are those of the logger
+`fusee.workflow`.
 """
 
 from __future__ import annotations
@@ -22,26 +23,27 @@ LOGGER = logger("fusee.workflow")
 
 
 class RunLog:
-    """The logger of one run. Messages are formatted when written, emitted when durable."""
+    """The logger of one run. It formats a message at once, and emits it when the turn is
+    durable."""
 
     __slots__ = ("_mute", "_run_key", "lines")
 
     def __init__(
         self, run_key: str, mute: Callable[[], bool], lines: list[tuple[int, str]]
     ) -> None:
-        """Lines are appended to `lines`, where the engine takes them."""
+        """Create a logger that appends to `lines`, from where the engine takes them."""
         self._run_key = run_key
         self._mute = mute
         self.lines = lines
 
     def close(self) -> None:
-        """The run has left memory: mute for good."""
+        """Discard all further messages, because the run has left memory."""
         self._mute = _always
 
     def unheard(self, contexts: Iterable[dict[str, Any]]) -> None:
-        """Write down errors that nobody awaited, as event loops tell of them.
+        """Log the errors that no code awaited, given as contexts of a loop's exception handler.
 
-        And sleeps and waits that nobody awaits; see `fusee.sdk.unawaited`.
+        This also warns about sleeps and waits that no code awaits; see `fusee.sdk.unawaited`.
         """
         for context in contexts:
             begun: list[Begun] | None = context.get("begun")
@@ -55,32 +57,32 @@ class RunLog:
             self.error("%s", text.replace("\n", "\n  "))  # The log escapes unindented lines.
 
     def log(self, level: int, message: str, *args: Any) -> None:
-        """Write one line at a level of the logging module."""
+        """Log `message % args` at a level of the `logging` module."""
         if LOGGER.isEnabledFor(level) and not self._mute():
             self.lines.append((level, f"{self._run_key} {_formatted(message, args)}"))
 
     def debug(self, message: str, *args: Any) -> None:
-        """Write one line for people who look closely."""
+        """Log `message % args` at level DEBUG."""
         self.log(logging.DEBUG, message, *args)
 
     def info(self, message: str, *args: Any) -> None:
-        """Write one line."""
+        """Log `message % args` at level INFO."""
         self.log(logging.INFO, message, *args)
 
     def warning(self, message: str, *args: Any) -> None:
-        """Write one line somebody should see."""
+        """Log `message % args` at level WARNING."""
         self.log(logging.WARNING, message, *args)
 
     def error(self, message: str, *args: Any) -> None:
-        """Write one line somebody must see."""
+        """Log `message % args` at level ERROR."""
         self.log(logging.ERROR, message, *args)
 
 
 def _formatted(message: Any, args: Any) -> str:
-    """Return the text of a line. Raises nothing, for a replay formats nothing (J-7)."""
+    """Return the text of a line. Never raises, because a replay skips the formatting (J-7)."""
     try:
         if len(args) == 1 and isinstance(args[0], dict):
-            args = args[0]  # As logging has it: "%(name)s".
+            args = args[0]  # Allows "%(name)s", as `logging` does.
         return str(message % args if args else message)
     except BaseException as error:
         pass_on_exit(error)
@@ -88,7 +90,7 @@ def _formatted(message: Any, args: Any) -> str:
 
 
 def _trace_of(error: BaseException) -> str:
-    """Return an error as Python prints it, which asks its class for attributes (UC-1)."""
+    """Return an error's traceback, or its repr if the class raises while it is printed (UC-1)."""
     try:
         return "".join(format_exception(error))
     except BaseException as raised:
@@ -101,6 +103,6 @@ def _always() -> bool:
 
 
 def emit(lines: list[tuple[int, str]]) -> None:
-    """Hand lines to logging: they are durable now."""
+    """Pass lines whose turn is durable to the `logging` module."""
     for level, text in lines:
         LOGGER.log(level, "%s", text)

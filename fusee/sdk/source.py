@@ -1,4 +1,4 @@
-"""Where in the user's code something happened: "shop.py:41 in checkout"."""
+"""Find places in the user's code, and format them like "shop.py:41 in checkout"."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ _OURS = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 _TURN = WorkflowLoop.turn.__code__
 _STDLIB = os.path.dirname(os.path.abspath(os.__file__)) + os.sep
 _ASYNCIO = _STDLIB + "asyncio" + os.sep
-_TURNING = ("_run", "_run_once", "run_forever", "run_until_complete", "run")
-"""How the functions of asyncio are called that run callbacks; those of uvloop have no frames."""
+_LOOP_FUNCTIONS = ("_run", "_run_once", "run_forever", "run_until_complete", "run")
+"""The asyncio functions that run callbacks. Those of uvloop have no Python frames."""
 _INSTALLED = (os.sep + "site-packages" + os.sep, os.sep + "dist-packages" + os.sep)
 
 
@@ -37,7 +37,7 @@ def _text(frame: FrameType, line: int) -> str:
 
 def _place(code: CodeType, line: int) -> str:
     name = code.co_filename
-    with suppress(OSError):  # The working directory is gone, as after a deploy.
+    with suppress(OSError):  # A deploy may have deleted the working directory.
         relative = os.path.relpath(name)
         if not relative.startswith(".."):
             name = relative
@@ -45,18 +45,18 @@ def _place(code: CodeType, line: int) -> str:
 
 
 def definition_site(fn: Any) -> str:
-    """Return where a function is defined, "" when it is not written in Python."""
+    """Return where a function is defined, or "" if it is not written in Python."""
     code = getattr(fn, "__code__", None)
     return _place(code, code.co_firstlineno) if code is not None else ""
 
 
 def call_site() -> str:
-    """Return the innermost frame of user code on the present stack, "" when there is none."""
+    """Return the innermost place in user code on the current stack, or "" if there is none."""
     return innermost_site(sys._getframe(1))
 
 
 def call_place() -> tuple[CodeType, int] | None:
-    """Do as `call_site`, for what is seldom told: `place_text` makes the text, and costs more."""
+    """Like `call_site`, but cheaper, because it leaves the formatting to `place_text`."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None:
         if _is_users(frame):
@@ -66,12 +66,12 @@ def call_place() -> tuple[CodeType, int] | None:
 
 
 def place_text(place: tuple[CodeType, int] | None) -> str:
-    """Return what `call_site` would have said."""
+    """Format a result of `call_place` as `call_site` does."""
     return "" if place is None else _place(*place)
 
 
 def innermost_site(frame: FrameType | None) -> str:
-    """Return the innermost frame of user code on a stack, "" when there is none."""
+    """Return the innermost place in user code on a stack, or "" if there is none."""
     while frame is not None:
         if _is_users(frame):
             return _text(frame, frame.f_lineno)
@@ -80,9 +80,9 @@ def innermost_site(frame: FrameType | None) -> str:
 
 
 def turn_stack(frame: FrameType | None) -> str:
-    """Return the stack of a turn as tracebacks are written, from where it enters the user's code.
+    """Format the stack of a turn like a traceback, from the outermost frame of user code on.
 
-    The whole stack when there is none of it, or none any more.
+    If the stack has no frame of user code, all of it is formatted.
     """
     frames: list[FrameType] = []
     entered = 0
@@ -91,24 +91,23 @@ def turn_stack(frame: FrameType | None) -> str:
         if _is_users(frame):
             entered = len(frames)
         frame = frame.f_back
-    return _written(frames[: entered or len(frames)])
+    return _format_stack(frames[: entered or len(frames)])
 
 
-def _written(frames: list[FrameType]) -> str:
-    """Return frames, the innermost first, as tracebacks are written."""
+def _format_stack(frames: list[FrameType]) -> str:
+    """Format frames, which are given innermost first, like a traceback."""
     summary = StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames))
     return "".join(summary.format())
 
 
 def callback_site(frame: FrameType | None) -> tuple[str, str]:
-    """Return where a callback of the application's loop is, and its stack.
+    """Return the place and the stack of the callback that the application's loop is running.
 
-    "" for one of ours, and while no loop runs.
-
-    The place is the application's own where there is one: a library that blocks was called by it.
+    Both are "" for one of Fusee's own callbacks, and while no loop is running. The place is in the
+    application's own code if possible, because that is what called a blocking library.
     """
     frames: list[FrameType] = []
-    while frame is not None and not _turns_a_loop(frame.f_code):
+    while frame is not None and not _is_loop_function(frame.f_code):
         frames.append(frame)
         frame = frame.f_back
     users = [index for index, each in enumerate(frames) if _is_users(each)]
@@ -116,15 +115,15 @@ def callback_site(frame: FrameType | None) -> tuple[str, str]:
         return "", ""
     own = [index for index in users if not _is_installed(frames[index].f_code.co_filename)]
     innermost = frames[(own or users)[0]]
-    return _text(innermost, innermost.f_lineno), _written(frames[: users[-1] + 1])
+    return _text(innermost, innermost.f_lineno), _format_stack(frames[: users[-1] + 1])
 
 
-def _turns_a_loop(code: CodeType) -> bool:
-    return code.co_filename.startswith(_ASYNCIO) and code.co_name in _TURNING
+def _is_loop_function(code: CodeType) -> bool:
+    return code.co_filename.startswith(_ASYNCIO) and code.co_name in _LOOP_FUNCTIONS
 
 
 def rest_site(where: Any) -> str:
-    """Return where a task waits, or where an exception came from; "" when unknown."""
+    """Return where a task is waiting, or where an exception was raised; "" if that is unknown."""
     if isinstance(where, BaseException):
         return _raise_site(where)
     if where is None:

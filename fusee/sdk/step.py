@@ -1,7 +1,7 @@
-"""Steps as the engine sees them: a function, how its values are encoded, how it is retried.
+"""The `@step` decorator, and `StepSpec`, which holds what the engine needs to run a step.
 
-A step is any function. `@step(...)` only fixes options; it returns the function itself, so
-decorated functions stay plain functions for everyone else.
+Any callable can be a step. `@step(...)` only attaches options and returns the function itself, so
+other code can still call it normally.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ SPEC = "__fusee_spec__"
 
 
 class StepOptions(msgspec.Struct, frozen=True):
-    """What may be set at a definition and at a call. None means "not set here"."""
+    """The options of a step, from its definition or from `ctx.options`. None means unset."""
 
     name: str | None = None
     retry: Retry | None = None
@@ -44,7 +44,7 @@ class StepOptions(msgspec.Struct, frozen=True):
     read_only: bool | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
-        """Return these options, with those of `below` where nothing is set here."""
+        """Return these options, with the unset ones taken from `below`."""
         return StepOptions(
             below.name if self.name is None else self.name,
             below.retry if self.retry is None else self.retry,
@@ -57,7 +57,7 @@ NO_OPTIONS = StepOptions()
 
 
 class _Declaration(msgspec.Struct, frozen=True):
-    """What `@step(...)` has fixed for a callable."""
+    """What `@step(...)` has attached to a callable."""
 
     options: StepOptions = NO_OPTIONS
     in_process: bool = False
@@ -71,7 +71,7 @@ def make_options(
     timeout: Duration | None = None,
     read_only: bool | None = None,
 ) -> StepOptions:
-    """Check options as users write them."""
+    """Validate the options that a user has given, and convert the timeout to seconds."""
     if name is not None:
         check_name(name, what="step name")
     if retry is not None and not isinstance(retry, Retry):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -103,18 +103,29 @@ def step(
     read_only: bool | None = None,
     process: bool = False,
 ) -> F | Callable[[F], F]:
-    """Fix options of a step at its definition; the function itself is returned unchanged.
+    """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
 
-    name: in the journal, default the function's qualified name. retry: default none.
-    timeout: of one attempt, from the function's start, default no limit. read_only: the
-    function changes nothing outside the process and may run before earlier records are
-    durable, and again with other inputs after a crash. process: run the function in a worker
-    process, so that its computing does not slow the engine. It must be a plain `def` at the top
-    level of a module; anything else raises `TypeError`.
+    The decorator is optional, because `ctx.step` takes any callable. It may be placed above or
+    below other decorators, including `@staticmethod` and `@classmethod`.
 
-    The decorator may stand above or below other decorators, `@staticmethod` and `@classmethod`. For
-    a callable that takes no attributes, such as a bound method or a builtin, it returns a
-    `functools.partial` that carries the options.
+    Args:
+        fn: The function, when the decorator is used without parentheses.
+        name: The step's name in the journal. The default is the function's qualified name.
+        retry: The retry policy. By default the step gets one attempt.
+        timeout: The time limit of one attempt, from the start of the function. The default is no
+            limit.
+        read_only: Whether the function changes nothing outside the process. It may then run before
+            earlier records are durable, and run again with other inputs after a crash.
+        process: Whether to run the function in a worker process, so that its computation does not
+            slow the engine. It must be a plain `def` at the top level of a module.
+
+    Returns:
+        The function itself. For a callable that cannot hold attributes, such as a bound method or a
+        builtin, a `functools.partial` that carries the options.
+
+    Raises:
+        TypeError: If an option has the wrong type, or the function cannot run in a worker process.
+        ValueError: If the name or the timeout is invalid.
     """
     if type(process) is not bool:
         raise TypeError(
@@ -122,8 +133,8 @@ def step(
         )
     options = make_options(name, retry, timeout, read_only)
 
-    def fix(target: F) -> F:
-        # A class hands out the function inside these two, so that must carry the options.
+    def decorate(target: F) -> F:
+        # Attribute access returns the function inside these two, so it must carry the options.
         is_descriptor = isinstance(target, (staticmethod, classmethod))
         function: Any = cast("Any", target).__func__ if is_descriptor else target
         if not callable(function):
@@ -134,12 +145,12 @@ def step(
         try:
             setattr(function, _DECLARATION, declaration)
         except (AttributeError, TypeError, ValueError):  # ValueError: a frozen pydantic model
-            return fix(cast("F", functools.partial(target)))
+            return decorate(cast("F", functools.partial(target)))
         with contextlib.suppress(AttributeError, TypeError, ValueError):
             delattr(function, SPEC)  # It was built from the earlier options.
         return target
 
-    return fix if fn is None else fix(fn)
+    return decorate if fn is None else decorate(fn)
 
 
 def _check_importable(fn: Callable[..., Any]) -> None:
@@ -266,9 +277,9 @@ def _signature_of(fn: Callable[..., Any]) -> CallSignature:
 
 
 def spec_of(fn: Callable[..., Any]) -> StepSpec:
-    """Return the spec of a step function, built once per function object."""
+    """Return the spec of a step function, which is cached on the function if possible."""
     spec = getattr(fn, SPEC, None)
-    # A bound method shows its function's attribute, a wrapper a copy of it: not theirs.
+    # A bound method or a wrapper exposes the spec of the function inside it, which does not apply.
     if spec is not None and spec.fn is fn:
         assert isinstance(spec, StepSpec)
         return spec

@@ -1,11 +1,11 @@
-"""A sleep or a wait that nobody awaits does nothing, and is told of.
+"""Warn about a sleep or a wait that the workflow does not await.
 
-asyncio warns of a coroutine that was never awaited. An operation is a future, of which neither a
-type checker nor an event loop says a word: the code would go on without its ten minutes, or
-without the approval.
+asyncio warns about a coroutine that is never awaited, but an operation is a future, and neither
+type checkers nor event loops warn about those. The workflow would continue without its delay or its
+approval.
 
-Whoever awaits an operation holds it. One that only the engine still holds when the turn ends is
-forgotten. Steps are not looked at: they have their effect all the same.
+Code that will await an operation keeps a reference to it. So an operation that only the engine
+refers to at the end of a turn has been forgotten. Steps are not checked, because they run anyway.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _CALLS = {OpKind.SLEEP: "ctx.sleep(...)", OpKind.WAIT: "ctx.wait_for(...)"}
 
 
 class Begun:
-    """A sleep or a wait that the code has called in this turn."""
+    """A sleep or a wait that the code has created in the current turn."""
 
     __slots__ = ("_op", "_place")
 
@@ -33,11 +33,11 @@ class Begun:
         self._place = call_place()
 
     def references(self) -> int:
-        """Count who holds the operation."""
+        """Return the operation's reference count."""
         return sys.getrefcount(self._op)
 
     def complaint(self) -> str:
-        """Return what there is to say when the turn ends, "" where the code still waits."""
+        """Return the warning at the end of the turn, or "" if the code may still await it."""
         op: Any = self._op
         if op.done() or op._callbacks:
             return ""
@@ -46,15 +46,15 @@ class Begun:
             return ""
         kind, name = self._op.kind, self._op.name
         return (
-            f"{operation_text(kind, name)} at {place_text(self._place)} was not awaited, and the"
-            f" code goes on at once; write `await {_CALLS[kind]}`"
+            f"{operation_text(kind, name)} at {place_text(self._place)} was not awaited, so the"
+            f" workflow continues without waiting; write `await {_CALLS[kind]}`"
         )
 
 
 def note_begun(errors: list[dict[str, Any]], op: Op[Any]) -> None:
-    """Add an operation to what is looked at when the turn ends: the errors that nobody awaits.
+    """Add an operation to the loop's list of errors, which is checked at the end of the turn.
 
-    All of them as one: errors are told up to a number.
+    Consecutive operations share one entry, because the list has a limited length.
     """
     latest: list[Begun] | None = errors[-1].get("begun") if errors else None
     if latest is None:
@@ -63,8 +63,8 @@ def note_begun(errors: list[dict[str, Any]], op: Op[Any]) -> None:
         latest.append(Begun(op))
 
 
-def _of_the_engine() -> int:
-    """Count who holds an operation of which the code has let go."""
+def _count_engine_references() -> int:
+    """Return the reference count of an operation that only the engine refers to."""
     op: Any = object()
     pending, called, begun = {1: op}, [op], Begun(op)
     del op
@@ -72,4 +72,4 @@ def _of_the_engine() -> int:
     return begun.references()
 
 
-_REFERENCES = _of_the_engine()
+_REFERENCES = _count_engine_references()

@@ -1,4 +1,4 @@
-"""`@workflow`: an `async def f(ctx, *args)` that the engine can run and replay."""
+"""The `@workflow` decorator, which defines a function that the engine can run and replay."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ R = TypeVar("R")
 
 Retention = str | timedelta | float | None
 RETENTION_S_MIN = 60
-"""With a run its request is forgotten. A replica sends a start again for half a minute, and if that
-were unknown by then, it would begin another run (ID-2)."""
+"""The shortest retention. Deleting a run also forgets its request ID. A replica retries a start
+for half a minute, and a retry with a forgotten ID would start a second run (ID-2)."""
 WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 
 
 class Workflow(Generic[P, R]):
-    """A workflow definition. Pass it to `Engine.open(workflows=[...])` and to `start`."""
+    """A workflow definition, made by `@workflow`. Pass it to `Engine.open` and to `start`."""
 
     def __init__(
         self,
@@ -61,15 +61,15 @@ class Workflow(Generic[P, R]):
 
     @cached_property
     def signature(self) -> CallSignature:
-        """How arguments and results are stored. Raises `EncodeError` if they cannot be."""
+        """The codec of the arguments and the result. Raises `EncodeError` for a bad annotation."""
         return CallSignature(self.fn, skip_first=True)
 
     def __call__(self, ctx: Context, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]:
-        """Call the function itself; for use inside another workflow."""
+        """Call the function directly, as a part of the calling workflow's run."""
         return self.fn(ctx, *args, **kwargs)
 
     def is_replaced_by(self, other: Workflow[Any, Any]) -> bool:
-        """Whether `other` is a later text of this definition, as a notebook makes them."""
+        """Return whether `other` redefines this function, as when a notebook cell runs again."""
         old, new = self.fn, other.fn
         if old is new or self.version != other.version:
             return False
@@ -78,7 +78,7 @@ class Workflow(Generic[P, R]):
         return is_same and getattr(old, "__code__", None) != getattr(new, "__code__", None)
 
     def hold_reason(self, error: BaseException) -> str:
-        """Return the reason for which an uncaught error holds the run, "" if it fails it."""
+        """Return the hold reason for an uncaught error, or "" if the error fails the run."""
         cause = _first_of(error, self.hold_on)
         return f"hold_on:{type(cause).__name__}" if cause is not None else ""
 
@@ -94,7 +94,7 @@ def _is_undefined_name(error: BaseException | None) -> bool:
 
 
 def _retention_s(retention: Retention) -> int:
-    """Return how long closed runs are kept, in whole seconds: at least a minute, and 0 for ever."""
+    """Return the retention in whole seconds, at least a minute. 0 means forever."""
     return 0 if retention is None else max(RETENTION_S_MIN, ceil(seconds(retention)))
 
 
@@ -140,14 +140,27 @@ def workflow(
     hold_on: tuple[type[BaseException], ...] = (),
     retention: Retention = RETENTION_S,
 ) -> Workflow[P, R] | Callable[[WorkflowFunction[P, R]], Workflow[P, R]]:
-    """Make an `async def f(ctx, *args)` a workflow.
+    """Define a workflow from an `async def f(ctx, ...)`.
 
-    name: in the log, default the function's name. version: runs stay on the version they
-    started with; a run whose version is not registered is held, never run on other code.
-    hold_on: an uncaught error of these classes does not fail the run but holds it, for bugs
-    worth mending in place: the run goes on from there when the mended code is opened.
-    retention: how long a run is kept after its end, with its result and journal, default 7 days,
-    at least a minute; None is for ever. Then its ID is free for a new run.
+    Args:
+        fn: The function, when the decorator is used without parentheses.
+        name: The workflow's name in the journal. The default is the function's name.
+        version: The version of the code. A run stays on the version that it started with. If that
+            version is not registered, the run is held instead of running other code.
+        hold_on: Exception classes that hold the run instead of failing it when they are not caught.
+            Use this for bugs that you want to fix in place: the run resumes when an engine opens
+            with the corrected code.
+        retention: How long a finished run is kept, with its result and journal. Afterwards its ID
+            is free for a new run. The default is 7 days, and the minimum is one minute. None keeps
+            it forever.
+
+    Returns:
+        The `Workflow`, or a decorator that makes one.
+
+    Raises:
+        TypeError: If the function is not an `async def` or is a method, or if `hold_on` is not a
+            tuple of exception classes.
+        EncodeError: If the type of a parameter or of the result cannot be stored.
     """
 
     def define(target: WorkflowFunction[P, R]) -> Workflow[P, R]:

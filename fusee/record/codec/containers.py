@@ -1,8 +1,7 @@
-"""Plans of values with parts: lists, sets, tuples, dicts and unions of plans.
+"""The plans of lists, sets, tuples, dicts and unions.
 
-The common case is kept at the speed of C: one comparison of the set of item types with
-`plain` replaces a call per item. Only items that need a look are visited one by one, and
-a container whose items all stay as they are is handed to msgspec itself.
+The common case runs no Python code per item: one comparison of the set of item types with `plain`
+covers them all. A container whose items need no conversion is passed to msgspec without a copy.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ OBJECT: frozenset[str] = frozenset(("object",))
 
 
 def lower_items(item: Plan, values: Iterable[Any]) -> list[Any]:
-    """Return the lowered items; an error says which item."""
+    """Return the lowered items. An error names the item's index."""
     lower = item.lower
     out: list[Any] = []
     append = out.append
@@ -46,7 +45,7 @@ def lower_items(item: Plan, values: Iterable[Any]) -> list[Any]:
 
 
 def lift_items(item: Plan, raw: Any, label: str) -> list[Any]:
-    """Return the lifted items of a JSON array; an error says which item."""
+    """Return the lifted items of a JSON array. An error names the item's index."""
     out: list[Any] = []
     try:
         for value in as_array(raw, label):
@@ -57,7 +56,7 @@ def lift_items(item: Plan, raw: Any, label: str) -> list[Any]:
 
 
 class _ItemsPlan(Plan):
-    """Any number of items of one annotation."""
+    """The base of containers that hold any number of items of one annotation."""
 
     __slots__ = ("accepted", "base", "item")
 
@@ -123,7 +122,7 @@ class SetPlan(_ItemsPlan):
 
 
 class TuplePlan(Plan):
-    """A tuple of known length, or a NamedTuple whose missing tail has defaults."""
+    """A tuple of fixed length, or a NamedTuple, whose missing last items take their defaults."""
 
     __slots__ = ("base", "defaults", "items", "names")
 
@@ -197,7 +196,7 @@ def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
 
 
 class DictPlan(Plan):
-    """A dict. Keys are text in JSON; the annotation brings ints, enums, dates back."""
+    """A dict. JSON keys are strings, and the annotation converts them to ints, enums or dates."""
 
     __slots__ = ("key", "key_type", "value")
 
@@ -205,7 +204,7 @@ class DictPlan(Plan):
         super().__init__(label, OBJECT)
         self.key = key
         self.key_type = key_type
-        """What msgspec reads keys as; None for text."""
+        """The type that msgspec converts keys to; None if they are strings."""
         self.value = value
 
     def children(self) -> tuple[Plan, ...]:
@@ -279,13 +278,13 @@ class DictPlan(Plan):
 
 
 class UnionPlan(Plan):
-    """One of several types, told apart by the kind of JSON, a tag, or their fields."""
+    """A union, whose members differ in their kind of JSON, their tag or their fields."""
 
     __slots__ = ("members",)
 
     def __init__(self, label: str, members: Sequence[Plan]) -> None:
         super().__init__(label, frozenset[str]().union(*(m.kinds for m in members)))
-        # An int must meet `int` before `float`, which would take it too.
+        # Try `int` before `float`, which also accepts an int.
         self.members = tuple(sorted(members, key=lambda m: m.kinds == NUMBER))
         self.plain = frozenset[type]().union(*(m.plain for m in self.members))
 

@@ -1,12 +1,10 @@
-"""What annotations say: resolved, stripped of wrappers, generics filled in.
+"""Inspect annotations: resolve names, remove wrappers, and fill in type variables.
 
-`typing.get_type_hints` resolves names but leaves the type variables of `Page[Item]`
-open; a plan needs the real types. So the owner of every field is looked up in the MRO
-and its variables are replaced by what the subclass or alias gave them. A variable that
-stays open means "anything".
+`typing.get_type_hints` leaves the type variables of `Page[Item]` unresolved, but a plan needs the
+real types. So this module finds the class that declares each field, and substitutes the arguments
+that the subclass or the alias gives to that class.
 
-Pydantic and attrs are never imported: who uses them has imported them already, and
-their classes are known by their attributes.
+Pydantic and attrs are never imported here. Their classes are recognised by their attributes.
 """
 
 from __future__ import annotations
@@ -26,7 +24,7 @@ _NO_DEFAULT: Any = msgspec.NODEFAULT
 
 
 class Field(NamedTuple):
-    """One field of a class: its name here, its name in JSON, its type and default."""
+    """One field of a class. `name` is its name in Python, and `key` its name in JSON."""
 
     name: str
     key: str
@@ -202,7 +200,7 @@ def _class_hints(annotation: Any) -> dict[str, Any]:
     }
     if not hasattr(cls, "__orig_bases__") or not owners:
         return hints
-    # The MRO of a TypedDict is just dict: its own parameters serve all of its fields.
+    # A TypedDict's MRO has only dict, so its own parameters apply to all of its fields.
     typed_dict = is_typed_dict(cls)
     return {
         name: substitute(hint, filled.get(cls if typed_dict else owners.get(name, cls), {}))
@@ -211,7 +209,7 @@ def _class_hints(annotation: Any) -> dict[str, Any]:
 
 
 def _variables(annotation: Any) -> dict[type, dict[Any, Any]]:
-    """Return what each generic class in the ancestry has for its type variables."""
+    """Return the arguments of each generic base class, by class and type variable."""
     found: dict[type, dict[Any, Any]] = {}
     todo = [annotation]
     while todo:
@@ -230,7 +228,7 @@ def _variables(annotation: Any) -> dict[type, dict[Any, Any]]:
 
 
 def substitute(hint: Any, mapping: dict[Any, Any]) -> Any:
-    """Return the hint with type variables replaced; open ones become Any."""
+    """Return the hint with the type variables in `mapping` replaced. The others stay."""
     if isinstance(hint, TypeVar):
         return mapping.get(hint, hint)
     parameters = getattr(hint, "__parameters__", ())
@@ -240,7 +238,7 @@ def substitute(hint: Any, mapping: dict[Any, Any]) -> Any:
 
 
 def label(annotation: Any) -> str:
-    """Return how the annotation is called in messages."""
+    """Return the annotation as error messages show it."""
     if annotation is None or annotation is type(None):
         return "None"
     if isinstance(annotation, type) and not get_args(annotation):

@@ -1,12 +1,12 @@
-"""Plans of classes with named fields: dataclasses, attrs, Structs, TypedDicts.
+"""The plans of classes with named fields: dataclasses, attrs classes, Structs and TypedDicts.
 
-A value must be of exactly the annotated class: msgspec would write the fields of a
-subclass and read the base, and nobody would be told.
+A value must be of exactly the annotated class. Otherwise msgspec would write the fields of a
+subclass and silently read back the base class.
 
-A `__post_init__` has done its work before a value is written. It runs again when the value is
-read, since it may make more than fields, but the fields are as they were written: it may turn
-euros into cents, or take the time. An attribute that is not a field is stored as a detail, unless
-the hook makes the same one again.
+A `__post_init__` runs again when a value is read, because it may create more than fields, such as a
+lock. The reader then restores the stored fields, because the hook may change them a second time,
+for example from euros to cents. `extra_attributes` has the rules for attributes that are not
+fields.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _HOOKS = ("__post_init__", "__attrs_post_init__")
 
 
 class ObjectPlan(Plan):
-    """A class with fields. `complete` is called once the plans of the fields are known."""
+    """A class with fields. The builder calls `complete` once it has the plans of the fields."""
 
     __slots__ = (
         "attributes",
@@ -58,15 +58,15 @@ class ObjectPlan(Plan):
         self.names: tuple[str, ...] = ()
         self.plains: tuple[frozenset[type], ...] = ()
         self.seen: set[tuple[type, ...]] = set()
-        """Types of field values that were found plain together; saves a test per field."""
+        """The combinations of field types that are known to be plain. It saves a test per field."""
         self.attributes: frozenset[str] | None = None
         """The names that an instance's `__dict__` usually holds; None if it has no `__dict__`."""
         self.is_rewritten = False
-        """msgspec would leave out a field: it skips those of attrs that start with "_"."""
+        """Whether msgspec would omit a field: it skips attrs fields that start with "_"."""
         self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
 
     def complete(self, fields: tuple[Field, ...], plans: tuple[Plan, ...]) -> None:
-        """Set the fields; apart from the constructor since classes may refer to themselves."""
+        """Set the fields. This is not in the constructor, because a class may refer to itself."""
         self.fields = fields
         self.plans = plans
         self.names = tuple(f.name for f in fields)
@@ -82,12 +82,12 @@ class ObjectPlan(Plan):
 
     @property
     def required(self) -> frozenset[str]:
-        """The JSON names that must be there, by which a union tells classes apart."""
+        """The JSON keys that must be present. A union uses them to tell classes apart."""
         return frozenset(f.key for f in self.fields if f.required)
 
     @property
     def keys(self) -> frozenset[str]:
-        """All JSON names of this class."""
+        """All JSON keys of the class."""
         return frozenset(f.key for f in self.fields)
 
     @property
@@ -167,7 +167,7 @@ class ObjectPlan(Plan):
         return self.misfit(value)
 
     def lift(self, raw: Any) -> Any:
-        instance = self._made_of(self._lift_fields(raw))
+        instance = self._instantiate(self._lift_fields(raw))
         details = split_details(raw)[1]
         if details and self.attributes is not None:
             for name, item in details.get("attributes", {}).items():
@@ -175,7 +175,7 @@ class ObjectPlan(Plan):
                 instance.__dict__[name] = read_attribute(ANY, item, recreated)
         return instance
 
-    def _made_of(self, values: dict[str, Any]) -> Any:
+    def _instantiate(self, values: dict[str, Any]) -> Any:
         """Return an instance whose fields have these values, whatever its hook does."""
         if not self.hooked:
             return self._build(values)
@@ -185,7 +185,7 @@ class ObjectPlan(Plan):
         }
         instance = self._build(values)
         for name, item in values.items():
-            # The same object if it can be: the hook may have kept it elsewhere, as in an index.
+            # Keep the same object if it is unchanged, because an index may refer to it.
             is_changed = name in copies and copies[name] != item
             self._put(instance, name, copies[name] if is_changed else item)
         return instance
@@ -215,7 +215,7 @@ class ObjectPlan(Plan):
             raise Unfit(f"{self.label} has no field {unknown[0]!r:.80} (its fields: {known})")
 
     def _build(self, values: dict[str, Any]) -> Any:
-        # As msgspec does: the constructor is user code and may ask for other arguments.
+        # Like msgspec, skip the constructor: it is user code and may take other arguments.
         instance = object.__new__(self.cls)
         for field in self.fields:
             if field.name in values:
@@ -232,7 +232,7 @@ class ObjectPlan(Plan):
 
 
 class StructPlan(ObjectPlan):
-    """A msgspec Struct, whose own config says how it is written."""
+    """A msgspec Struct, which is written according to its own config."""
 
     __slots__ = ("config", "omits")
 
@@ -247,7 +247,7 @@ class StructPlan(ObjectPlan):
         lowered = super().lower(value)
         if not self.omits:
             return lowered
-        # A default that is left out would be that of the code that reads, which may be newer.
+        # Write the defaults too, because the code that reads the value may have other ones.
         config = self.config
         tag = {} if config.tag is None else {config.tag_field: config.tag}
         struct, details = split_details(lowered)
@@ -255,7 +255,7 @@ class StructPlan(ObjectPlan):
         return members if details is None else with_details(members, details)
 
     def _rewritten(self, value: Any, values: tuple[Any, ...], changed: dict[str, Any]) -> Any:
-        # A copy keeps renames, tags and array form in msgspec's hands.
+        # Change a copy, so that msgspec still applies renames, tags and the array form.
         clone = copy.copy(value)
         for name, item in changed.items():
             msgspec.structs.force_setattr(clone, name, item)

@@ -1,11 +1,11 @@
-"""Codecs: values to payload bytes and back, exactly or not at all.
+"""Codecs, which convert values to payload bytes and back, and refuse a value that would change.
 
-A payload is JSON, so that any tool can show it; `None` is no bytes at all. What the code
-of a workflow receives is always what a replay would decode, never the object that went
-in: so `roundtrip` returns both. Immutable scalars are their own decoding and take a
-direct path. The rules for every type are in docs/internals/payloads.md.
+A payload is JSON, so that any tool can show it. `None` is stored as zero bytes. Workflow code
+always receives what a replay would decode, never the original object, so `roundtrip` returns both
+the payload and the decoded copy. Immutable scalars skip the decoding. docs/internals/payloads.md
+lists the rules for every type.
 
-`where` names the value in errors, for example "result of step 'fetch'".
+The `where` argument names the value in errors, for example "result of step 'fetch'".
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ _read_plain = msgspec.json.Decoder().decode
 
 
 class Codec:
-    """How values of one annotation are stored. Made by `codec_for`.
+    """Encodes and decodes the values of one annotation. Use `codec_for` to get one.
 
-    `encode(value) -> bytes` raises `EncodeError` or `PayloadTooLarge`;
-    `decode(data) -> value` raises `DecodeError`; `roundtrip(value)` is both, with the
-    errors of `encode`.
+    `encode(value)` returns the payload, and raises `EncodeError` or `PayloadTooLarge`.
+    `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
+    payload and its decoded value, and raises the errors of `encode`.
     """
 
     __slots__ = (
@@ -98,10 +98,10 @@ class Codec:
 
 
 def codec_for(annotation: Any, *, where: str, limit: int = PAYLOAD_BYTES_MAX) -> Codec:
-    """Return the codec of an annotation; `inspect.Parameter.empty` and Any are the same.
+    """Return the codec of an annotation. A missing annotation is the same as `Any`.
 
-    Raises `EncodeError` if no value of the annotation could be stored, or if a stored
-    value could be read in two ways.
+    Raises `EncodeError` if the annotation's values cannot be stored, or if a stored value could be
+    read in two ways.
     """
     try:
         return _cached_codec(annotation, where, limit)
@@ -127,19 +127,19 @@ _cached_codec = lru_cache(maxsize=4096)(_make_codec)
 
 
 def forget_codecs() -> None:
-    """Let go of what was worked out for classes that may be gone; it is worked out again.
+    """Clear the caches of codecs and plans, which keep their classes alive.
 
-    For who makes the same classes over and over, as a simulator does that imports modules anew.
+    The simulator calls this because it imports the same modules again and again.
     """
     _cached_codec.cache_clear()
     schema.forget_plans()
 
 
 def register_classes(annotation: Any, *, where: str) -> None:
-    """Allow the classes that an annotation reaches in values without annotation.
+    """Allow the classes that an annotation mentions in values without annotation.
 
-    Call it for what is registered before any run goes on: a class known only since some
-    step was called once would be unknown to the replay.
+    Call this only for annotations that are known before any run executes. A class that became known
+    when some step was first called would be unknown to a replay.
     """
     try:
         schema.register(annotation)
@@ -185,7 +185,7 @@ def register_type(
     register_classes(cls, where=where)
 
 
-# ---------------------------------------------------------------- the three functions
+# ---------------------------------------------------------------- encoding and decoding
 
 
 def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
@@ -221,7 +221,7 @@ def _reader(annotation: Any, plan: Plan) -> _Read:
 
     def read(data: bytes | memoryview) -> Any:
         if not is_open or MARK not in bytes(data):
-            value = native(data)  # In any case: nobody else checks constraints.
+            value = native(data)  # Only msgspec checks constraints, so it always runs.
             if not is_hooked:
                 return value
         return plan.lift(_read_plain(data))
@@ -287,7 +287,7 @@ def _roundtripper(
             pass_on_exit(exc)
             if isinstance(exc, MemoryError):
                 raise
-            text = _why_unread(exc, data, plan)
+            text = _read_error_text(exc, data, plan)
             raise EncodeError(f"{where}: the value would not come back: {text}") from exc
 
     return roundtrip
@@ -297,7 +297,7 @@ def _roundtripper(
 
 
 def encode_error(exc: BaseException, where: str) -> Exception:
-    """Return the error to raise for what went wrong while encoding."""
+    """Return the error to raise for an exception that occurred while encoding."""
     if isinstance(exc, MemoryError):
         return exc
     if isinstance(exc, UnicodeEncodeError):
@@ -310,20 +310,20 @@ def encode_error(exc: BaseException, where: str) -> Exception:
     elif isinstance(exc, ValueError) and "integer string conversion" in text_of(exc):
         text = "the int has too many digits to be written as text; store it as bytes or hex"
     else:
-        text = _said_by(exc)
+        text = _message_of(exc)
     return EncodeError(f"{where}: {text}")
 
 
-def _said_by(exc: BaseException) -> str:
-    """Return the text of an error; of one that is no `Exception`, the class says more."""
+def _message_of(exc: BaseException) -> str:
+    """Return an error's message, or its repr if it is not an `Exception`."""
     return text_of(exc) if isinstance(exc, Exception) else repr_of(exc)
 
 
 def large_payload(what: str, size: int) -> str:
-    """Return the warning about a payload that is allowed but slow to carry around."""
+    """Return the warning for a payload that is within the limit, but costly to keep."""
     return (
-        f"{what} is {size:,} bytes; every replica keeps it for as long as its run, so put large "
-        "documents into a store of their own and pass their key"
+        f"{what} is {size:,} bytes; every replica keeps it for as long as its run, so store large "
+        "documents elsewhere and pass their key"
     )
 
 
@@ -343,15 +343,15 @@ def _decode_error(
 ) -> Exception:
     if isinstance(exc, MemoryError):
         return exc
-    return DecodeError(f"{where}: cannot be read as {label}: {_why_unread(exc, data, plan)}")
+    return DecodeError(f"{where}: cannot be read as {label}: {_read_error_text(exc, data, plan)}")
 
 
-def _why_unread(exc: BaseException, data: bytes | memoryview, plan: Plan) -> str:
-    text = _said_by(exc)
+def _read_error_text(exc: BaseException, data: bytes | memoryview, plan: Plan) -> str:
+    text = _message_of(exc)
     if isinstance(exc, RecursionError):
         text = "nested too deeply"
     elif isinstance(exc, msgspec.ValidationError):
-        # msgspec names neither enum nor class; the slow way finds both, if it fails too.
+        # msgspec's error does not name the enum or the class. That of `lift` does.
         try:
             plan.lift(_read_plain(data or b"null"))
         except Unfit as unfit:

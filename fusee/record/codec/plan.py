@@ -1,13 +1,13 @@
-"""The plan of an annotation: how values of it become JSON, and JSON values of it.
+"""The base class of plans. A plan converts the values of one annotation to JSON and back.
 
-msgspec alone is fast but lets values change on the way: NaN becomes null, sets come in
-hash order, a date in a `str` field comes back as text, a subclass as its base. A plan
-looks at a value before msgspec writes it (`lower`) and refuses what would not come back.
-Reading is msgspec's own typed decoder wherever it can do it (`native`); `lift` reads the
-same JSON in Python for the rest, and finds the field to name when the fast way fails.
+msgspec alone is fast, but it changes values silently: NaN becomes null, a set is written in hash
+order, and a subclass is read back as its base. So `Plan.lower` inspects a value before msgspec
+writes it, and refuses one that would change. Reading uses msgspec's typed decoder if every plan is
+`native`. Otherwise `Plan.lift` reads the same JSON in Python. It also finds the field to name when
+msgspec fails.
 
-`plain` is the shortcut that makes this cheap: the exact types whose values need neither
-a look nor a copy. One type test per scalar, one set comparison per list of scalars.
+`Plan.plain` keeps this cheap. It lists the exact types whose values need no inspection and no copy,
+so a scalar costs one type test, and a list of scalars one set comparison.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any, cast
 
 NOTHING: frozenset[type] = frozenset()
 SCALARS: frozenset[type] = frozenset((str, int, bool, type(None)))
-"""Types that JSON holds as they are."""
+"""The types that JSON holds unchanged."""
 
 
 class Source(Enum):
@@ -39,7 +39,10 @@ json_source: ContextVar[Source] = ContextVar("fusee.json_source", default=Source
 
 
 class Unfit(Exception):
-    """A value cannot be stored, or JSON does not fit. Collects the path while unwinding."""
+    """A value cannot be stored, or JSON does not match its annotation.
+
+    Each enclosing plan adds its field or index to `path` while the exception propagates.
+    """
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -49,7 +52,7 @@ class Unfit(Exception):
         """A nested model has tried every form, so the models around it need not try theirs."""
 
     def at(self, step: str) -> Unfit:
-        """Return itself with one more step, outermost last."""
+        """Add the enclosing field or index to the path, and return this exception."""
         self.path.append(step)
         return self
 
@@ -59,11 +62,11 @@ class Unfit(Exception):
 
 
 class Misfit(Unfit):
-    """The value is of another type than the annotation says."""
+    """A value has a different type than its annotation."""
 
 
 class Plan:
-    """How one annotation is stored. Subclasses are the kinds of annotation."""
+    """Converts the values of one annotation. There is a subclass for each kind of annotation."""
 
     __slots__ = ("constrained", "hooked", "kinds", "label", "native", "open", "plain")
 
@@ -79,13 +82,14 @@ class Plan:
         self.kinds = kinds
         self.plain = plain
         self.native = native
-        """msgspec's decoder reads this type by itself, or through our hook."""
+        """Whether msgspec's decoder can read this type, by itself or through our `dec_hook`."""
         self.open = False
-        """The JSON may hold type tags, which only `lift` understands."""
+        """Whether the JSON may contain type tags, which only `lift` understands."""
         self.constrained = False
-        """The annotation has constraints, which only msgspec's decoder checks."""
+        """Whether the annotation has `msgspec.Meta` constraints, which only msgspec checks."""
         self.hooked = False
-        """The class has a hook that runs again when a value is read; `lift` undoes what it does."""
+        """Whether `lift` must read the value after msgspec has checked it, for example to undo
+        what a `__post_init__` does."""
 
     def children(self) -> tuple[Plan, ...]:
         """Return the plans inside this one."""
@@ -96,11 +100,11 @@ class Plan:
         raise NotImplementedError
 
     def lower(self, value: Any) -> Any:
-        """Return what msgspec shall write. Raises `Unfit`."""
+        """Check a value, and return the object for msgspec to write. Raises `Unfit`."""
         raise NotImplementedError
 
     def lift(self, raw: Any) -> Any:
-        """Return the value that the plain JSON `raw` stands for. Raises `Unfit`."""
+        """Return the value for `raw`, which is JSON decoded without types. Raises `Unfit`."""
         raise NotImplementedError
 
     def misfit(self, value: Any) -> Misfit:
@@ -109,7 +113,7 @@ class Plan:
 
 
 def reachable(plan: Plan) -> list[Plan]:
-    """Return the plan and everything inside it, each once; plans may be recursive."""
+    """Return a plan and all plans inside it. Each appears once, even if it is recursive."""
     seen: dict[int, Plan] = {}
     todo = [plan]
     while todo:
@@ -151,7 +155,7 @@ _LOCKS = ("_thread", "threading", "_multiprocessing", "multiprocessing.synchroni
 
 
 def usual_fix(value: Any) -> str | None:
-    """Return what a value is and what to do instead, for what is often returned by mistake."""
+    """Return a description and a fix for a value that is often returned by mistake, or None."""
     for base in class_of(value).__mro__:
         if class_name(base) in _LIBRARY_FIXES:
             return _LIBRARY_FIXES[class_name(base)]
@@ -165,19 +169,19 @@ def usual_fix(value: Any) -> str | None:
 
 
 def is_context(cls: type) -> bool:
-    """Whether values of a class are the `ctx` of workflows, which this floor does not know."""
+    """Return whether `cls` is the workflow `Context`, which this layer must not import."""
     return cls.__module__ == _CONTEXT
 
 
 def describe(value: Any) -> str:
-    """Return what a value is, with the fix where there is a usual one."""
+    """Return a value's type for an error message, with the usual fix if there is one."""
     cls = class_of(value)
     name = cls.__qualname__ if cls.__module__ == "builtins" else class_name(cls).replace(":", ".")
     return "None" if value is None else usual_fix(value) or name
 
 
 def class_of(value: Any) -> type[Any]:
-    """Return `type(value)`, which type checkers take for less than it is."""
+    """Return `type(value)`, typed so that strict type checkers accept any use of it."""
     return cast("type[Any]", type(value))
 
 

@@ -1,8 +1,9 @@
-"""The plan of pydantic v2 models and of pydantic's other types.
+"""The plans of pydantic v2 models and of pydantic's other types.
 
-Pydantic writes and reads the value. Its JSON has traps: NaN becomes null, sets come in hash order,
-and much of a model's state is left out. So the writer reads every value back once. From format
-level 3 on it stores the differences as a patch; below that level it refuses those that `==` sees.
+Pydantic writes and reads the value, but its JSON loses data: NaN becomes null, sets are written in
+hash order, and much of a model's state is left out. So the writer reads every value back once. From
+format level 3 on, it stores the differences as a patch, and records which variant of the validator
+read the value. Below that level it refuses the differences that `==` finds.
 """
 
 from __future__ import annotations
@@ -232,12 +233,12 @@ class ModelPlan(PydanticPlan):
 
     @property
     def keys(self) -> frozenset[str]:
-        """All JSON names, by which a union tells classes apart."""
+        """All JSON keys of the model. A union uses them to tell classes apart."""
         return frozenset(self._fields())
 
     @property
     def required(self) -> frozenset[str]:
-        """The JSON names that must be there."""
+        """The JSON keys that must be present."""
         return frozenset(key for key, field in self._fields().items() if field.is_required())
 
     @property

@@ -1,8 +1,8 @@
-"""Plans of values without parts: numbers, text, times, enums, paths, addresses.
+"""The plans of scalars: numbers, strings, times, enums, paths and IP addresses.
 
-The annotation says what comes back: an IntEnum in an `int`, or a numpy scalar in a `float`, is
-stored as the plain value that it equals. A value that would lose data on the way is refused here,
-before anything is written.
+The annotation decides the type that is read back. An IntEnum in an `int`, or a numpy scalar in a
+`float`, is stored as the plain value that equals it. A value that would lose data is refused before
+anything is written.
 """
 
 from __future__ import annotations
@@ -75,14 +75,14 @@ def check_no_attributes(value: Any, label: str) -> None:
 
 
 class Scalar(Plan):
-    """A type whose every value survives; subclasses of it are stored as the value they equal."""
+    """A type whose values can all be stored. A subclass is stored as the value that equals it."""
 
-    __slots__ = ("base", "plainly")
+    __slots__ = ("base", "to_plain")
 
-    def __init__(self, base: type, kinds: frozenset[str], plainly: Callable[[Any], Any]) -> None:
+    def __init__(self, base: type, kinds: frozenset[str], to_plain: Callable[[Any], Any]) -> None:
         super().__init__(base.__name__, kinds, frozenset((base,)))
         self.base = base
-        self.plainly = plainly
+        self.to_plain = to_plain
 
     def accepts(self, value: Any) -> bool:
         return isinstance(value, self.base) and not isinstance(value, bool)
@@ -93,7 +93,7 @@ class Scalar(Plan):
         value = as_builtin(value)
         if not self.accepts(value):
             raise self.misfit(value)
-        plain = self.plainly(value)
+        plain = self.to_plain(value)
         if plain != value:
             raise Unfit(f"a {type(value).__qualname__} would come back as another {self.label}")
         check_no_attributes(value, self.label)
@@ -142,7 +142,7 @@ class BoolScalar(Scalar):
 
 
 class FloatScalar(Scalar):
-    """Finite floats, and ints that are exactly a float."""
+    """Finite floats, and ints that a float can represent exactly."""
 
     __slots__ = ()
 
@@ -299,7 +299,7 @@ def read_text_form(base: Any, raw: Any) -> Any:
 
 
 class Choice(Plan):
-    """A Literal. `written` holds the JSON value of each choice: for an enum member, its value."""
+    """A `Literal`. `written` holds each choice as JSON, which for an enum member is its value."""
 
     __slots__ = ("values", "written")
 
@@ -370,12 +370,12 @@ _KINDS: dict[type, str] = {
 
 
 def kind_of(raw: Any) -> str:
-    """Return which kind of JSON a plain value is."""
+    """Return the kind of a decoded JSON value, such as "int" or "array"."""
     return _KINDS.get(class_of(split_details(raw)[0]), "object")
 
 
 def as_array(raw: Any, label: str) -> list[Any]:
-    """Return the JSON array. Raises `Misfit` if it is something else."""
+    """Return `raw` as a JSON array. Raises `Misfit` if it is not one."""
     raw = split_details(raw)[0]
     if type(raw) is not list:
         raise Misfit(f"expected {label}, got {kind_of(raw)}")
@@ -383,7 +383,7 @@ def as_array(raw: Any, label: str) -> list[Any]:
 
 
 def as_object(raw: Any, label: str) -> dict[str, Any]:
-    """Return the JSON object. Raises `Misfit` if it is something else."""
+    """Return `raw` as a JSON object. Raises `Misfit` if it is not one."""
     raw = split_details(raw)[0]
     if type(raw) is not dict:
         raise Misfit(f"expected {label}, got {kind_of(raw)}")
@@ -409,4 +409,4 @@ SCALAR_PLANS: dict[Any, Plan] = {
     **{cls: TextForm(cls) for cls in (*IP_CLASSES, *PATH_CLASSES)},
 }
 SCALAR_PLANS[bytearray].plain = NOTHING
-"""The one scalar that can be changed after it was written: it is never handed on as it is."""
+"""A bytearray is the only mutable scalar, so it is always copied."""

@@ -1,9 +1,9 @@
-"""From annotation to plan. What cannot be stored is refused here, at registration.
+"""Build the plan of an annotation, and refuse an annotation that cannot be stored.
 
-The table of types is in docs/internals/payloads.md. Unions are told apart by the kind of
-JSON their members are. Classes in a union are told apart by their tags, by a `Literal` field, or
-by required fields that the others do not have. A union that could be read in two ways is refused:
-at some later call it would fail or, worse, succeed as the wrong class.
+docs/internals/payloads.md has the table of types. The members of a union must differ in their kind
+of JSON. Classes may instead differ in their tags, in a `Literal` field, or in their required
+fields. An ambiguous union is refused here, because a later call would fail or, worse, read the
+wrong class.
 """
 
 from __future__ import annotations
@@ -97,9 +97,9 @@ def plan_of(annotation: Any) -> Plan:
     try:
         known = _plans.get(annotation)
     except TypeError:  # unhashable metadata in Annotated
-        return _build_checked(annotation, _Building())
+        return _build_checked(annotation, _BuildState())
     if known is None:
-        known = _build_checked(annotation, _Building())
+        known = _build_checked(annotation, _BuildState())
         if len(_plans) < _PLANS_MAX:
             _plans[annotation] = known
     return known
@@ -109,17 +109,17 @@ _PATCHER = Patcher(plan_of)
 
 
 def forget_plans() -> None:
-    """Let go of the plans of annotations; those in use stay with their codecs."""
+    """Clear the cache of plans. Existing codecs keep theirs."""
     _plans.clear()
 
 
 def check_legacy(annotation: Any) -> None:
     """Raise `Unfit` if format levels 1 and 2 refuse the annotation."""
-    _build_checked(annotation, _Building(is_legacy=True))
+    _build_checked(annotation, _BuildState(is_legacy=True))
 
 
 def register(annotation: Any) -> None:
-    """Allow the classes that `annotation` reaches in values without annotation."""
+    """Allow the classes that `annotation` mentions in values without annotation."""
     for plan in reachable(plan_of(annotation)):
         cls = plan.base if isinstance(plan, (EnumScalar, TuplePlan)) else getattr(plan, "cls", None)
         if cls is not None and cls is not tuple and not isinstance(plan, TypedDictPlan):
@@ -127,7 +127,7 @@ def register(annotation: Any) -> None:
 
 
 def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
-    """Return msgspec's decoder for the annotation, None if only `lift` can read it."""
+    """Return msgspec's decoder for the annotation, or None if only `lift` can read it."""
     if not all(node.native for node in reachable(plan)):
         return None
     if isinstance(plan, ModelPlan):
@@ -151,7 +151,7 @@ def _read_custom(cls: Any, raw: Any) -> Any:
 # ---------------------------------------------------------------- building
 
 
-class _Building:
+class _BuildState:
     """The state of one `plan_of` call."""
 
     def __init__(self, *, is_legacy: bool = False) -> None:
@@ -167,38 +167,38 @@ class _Building:
             raise Unfit(f"{hints.label(annotation)} {NOT_IN_LEGACY_RUNS}")
 
 
-def _build_checked(annotation: Any, building: _Building) -> Plan:
-    first = len(building.unions)
+def _build_checked(annotation: Any, state: _BuildState) -> Plan:
+    first = len(state.unions)
     try:
-        plan = _build(annotation, building)
-        for union in building.unions[first:]:
-            _check_union(union, is_legacy=building.is_legacy)
+        plan = _build(annotation, state)
+        for union in state.unions[first:]:
+            _check_union(union, is_legacy=state.is_legacy)
     finally:
-        del building.unions[first:]
+        del state.unions[first:]
     return plan
 
 
-def _build(annotation: Any, building: _Building) -> Plan:
+def _build(annotation: Any, state: _BuildState) -> Plan:
     if isinstance(annotation, TypeVar):
-        return _build_variable(annotation, building)
+        return _build_variable(annotation, state)
     inner = hints.unwrap(annotation)
     if inner is annotation:
-        return _build_type(annotation, building)
+        return _build_type(annotation, state)
     if getattr(get_origin(annotation), "_name", "") == "ReadOnly":
-        building.require_level_3(annotation)
+        state.require_level_3(annotation)
     if hints.is_alias(annotation):
-        return _build_alias(annotation, inner, building)
+        return _build_alias(annotation, inner, state)
     metadata = hints.metadata_of(annotation)
     if any(map(hints.is_for_pydantic, metadata)):
         try:
-            plan = _build_checked(inner, building)
+            plan = _build_checked(inner, state)
         except Unfit:  # Its discriminator or its serializer may tell pydantic how.
-            building.require_level_3(inner)
+            state.require_level_3(inner)
             return AdapterPlan(hints.label(inner), annotation, _PATCHER)
     else:
-        plan = _build(inner, building)
+        plan = _build(inner, state)
     is_constrained = any(isinstance(extra, msgspec.Meta) for extra in metadata)
-    if is_constrained and plan is not ANY and plan not in building.open.values():
+    if is_constrained and plan is not ANY and plan not in state.open.values():
         # Only msgspec's decoder checks constraints, so no value may take the direct path.
         plan = copy.copy(plan)
         plan.plain = NOTHING
@@ -206,24 +206,24 @@ def _build(annotation: Any, building: _Building) -> Plan:
     return plan
 
 
-def _build_alias(alias: Any, value: Any, building: _Building) -> Plan:
-    if alias in building.open or (value is Any and alias.__name__ == "JsonValue"):
-        building.require_level_3(alias)
+def _build_alias(alias: Any, value: Any, state: _BuildState) -> Plan:
+    if alias in state.open or (value is Any and alias.__name__ == "JsonValue"):
+        state.require_level_3(alias)
         return _UNTYPED
     # Where an alias refers to itself, values are stored as if they had no annotation.
-    building.open[alias] = _UNTYPED
+    state.open[alias] = _UNTYPED
     try:
-        return _build(value, building)
+        return _build(value, state)
     finally:
-        del building.open[alias]
+        del state.open[alias]
 
 
-def _build_variable(variable: Any, building: _Building) -> Plan:
-    bound = (variable.__bound__ or Any) if building.is_legacy else hints.bound_of(variable)
+def _build_variable(variable: Any, state: _BuildState) -> Plan:
+    bound = (variable.__bound__ or Any) if state.is_legacy else hints.bound_of(variable)
     try:
-        plan = _build(bound, building)
+        plan = _build(bound, state)
     except Unfit:
-        if building.is_legacy or not isinstance(bound, type):
+        if state.is_legacy or not isinstance(bound, type):
             raise
         plan = _UNTYPED  # a protocol or an abstract class
     if plan is _UNTYPED or isinstance(plan, (ObjectPlan, ModelPlan)):
@@ -231,7 +231,7 @@ def _build_variable(variable: Any, building: _Building) -> Plan:
     return plan
 
 
-def _build_type(annotation: Any, building: _Building) -> Plan:
+def _build_type(annotation: Any, state: _BuildState) -> Plan:
     if annotation in (Any, object, inspect.Parameter.empty):
         return ANY
     if annotation in (None, typing.NoReturn, typing.Never):
@@ -243,14 +243,14 @@ def _build_type(annotation: Any, building: _Building) -> Plan:
     origin = get_origin(annotation) or annotation
     args = get_args(annotation)
     if origin in (Union, types.UnionType):
-        return _build_union(annotation, args, building)
+        return _build_union(annotation, args, state)
     if origin is Literal:
         if any(isinstance(arg, Enum) for arg in args):
-            building.require_level_3(annotation)
+            state.require_level_3(annotation)
         return Choice(args)
     if isinstance(origin, type):
-        return _build_container(annotation, origin, args, building) or _build_class(
-            annotation, origin, building
+        return _build_container(annotation, origin, args, state) or _build_class(
+            annotation, origin, state
         )
     if isinstance(annotation, (str, typing.ForwardRef)):
         raise Unfit(f"the name {hints.label(annotation)!r} stands for no type here; pass the type")
@@ -258,34 +258,34 @@ def _build_type(annotation: Any, building: _Building) -> Plan:
 
 
 def _build_container(
-    annotation: Any, origin: Any, args: tuple[Any, ...], building: _Building
+    annotation: Any, origin: Any, args: tuple[Any, ...], state: _BuildState
 ) -> Plan | None:
     label = hints.label(annotation)
     if origin in _LISTS:
-        items = ListPlan(label, _item(args, building), list, _LISTS[origin])
+        items = ListPlan(label, _item(args, state), list, _LISTS[origin])
         items.hooked = origin is cabc.Iterable  # msgspec leaves it to `_read_custom`.
         return items
     if origin in _SETS:
         base, accepted = _SETS[origin]
-        return SetPlan(label, _item(args, building), base, accepted)
+        return SetPlan(label, _item(args, state), base, accepted)
     if origin in _DICTS:
         key, value = args or (Any, Any)
-        return _build_dict(label, key, _build(value, building), building)
+        return _build_dict(label, key, _build(value, state), state)
     if origin is tuple:
         if annotation is tuple or args[-1:] == (Ellipsis,):
-            return ListPlan(label, _item(args, building), tuple, (tuple,))
+            return ListPlan(label, _item(args, state), tuple, (tuple,))
         plan = TuplePlan(label)
-        plan.items = tuple(_build(arg, building) for arg in args)
+        plan.items = tuple(_build(arg, state) for arg in args)
         return plan
     return None
 
 
-def _item(args: tuple[Any, ...], building: _Building) -> Plan:
-    return _build(args[0], building) if args else ANY
+def _item(args: tuple[Any, ...], state: _BuildState) -> Plan:
+    return _build(args[0], state) if args else ANY
 
 
-def _build_dict(label: str, key: Any, value: Plan, building: _Building) -> Plan:
-    plan = _build(key, building)
+def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
+    plan = _build(key, state)
     if isinstance(plan, AnyPlan) or (isinstance(plan, Scalar) and plan.base is str):
         return DictPlan(label, SCALAR_PLANS[str], None, value)
     one_kind = len(plan.kinds - {"int"}) <= 1 and not plan.kinds & {"null", "bool"}
@@ -295,20 +295,20 @@ def _build_dict(label: str, key: Any, value: Plan, building: _Building) -> Plan:
     return DictPlan(label, plan, key, value)
 
 
-def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Plan:
+def _build_class(annotation: Any, origin: type[Any], state: _BuildState) -> Plan:
     label = hints.label(annotation)
-    if annotation in building.open:
-        return building.open[annotation]
+    if annotation in state.open:
+        return state.open[annotation]
     if converter := converter_for(origin):
         return converter
     if builtin := plain_class(origin):
-        building.require_level_3(annotation)
+        state.require_level_3(annotation)
         encode = str.__str__ if builtin is str else origin.item
         return Converter(origin, encode, origin, SCALAR_PLANS[builtin])
     if issubclass(origin, Enum):
         return _build_enum(label, origin)
     if hints.is_pydantic(origin):
-        return _build_model(label, origin, building)
+        return _build_model(label, origin, state)
     plan: ObjectPlan | TuplePlan
     if hints.is_named_tuple(origin):
         plan = TuplePlan(label, origin)
@@ -316,38 +316,38 @@ def _build_class(annotation: Any, origin: type[Any], building: _Building) -> Pla
         plan = StructPlan(label, origin)
     elif hints.is_typed_dict(origin):
         if not typing.is_typeddict(origin):  # It comes from typing_extensions.
-            building.require_level_3(annotation)
+            state.require_level_3(annotation)
         plan = TypedDictPlan(label, origin)
     elif hints.is_dataclass(origin) or hints.is_attrs(origin):
         plan = ObjectPlan(label, origin)
     elif hints.is_for_pydantic(origin):
-        building.require_level_3(annotation)
+        state.require_level_3(annotation)
         return AdapterPlan(label, annotation, _PATCHER)
     else:
         raise _unsupported(label, origin)
-    building.open[annotation] = plan
+    state.open[annotation] = plan
     try:
-        _complete(plan, annotation, building)
+        _complete(plan, annotation, state)
     finally:
-        del building.open[annotation]
+        del state.open[annotation]
     return plan
 
 
-def _build_model(label: str, cls: Any, building: _Building) -> Plan:
+def _build_model(label: str, cls: Any, state: _BuildState) -> Plan:
     is_root = getattr(cls, "__pydantic_root_model__", False)
-    if not (is_root or (building.is_legacy and "root" in cls.model_fields)):
+    if not (is_root or (state.is_legacy and "root" in cls.model_fields)):
         return ModelPlan(label, cls, None, _PATCHER)
-    building.open[cls] = _UNTYPED
+    state.open[cls] = _UNTYPED
     try:
-        kinds = _build_checked(cls.model_fields["root"].annotation, building).kinds
+        kinds = _build_checked(cls.model_fields["root"].annotation, state).kinds
     except Unfit:  # Only pydantic can store it.
         kinds = ANY.kinds
     finally:
-        del building.open[cls]
+        del state.open[cls]
     return ModelPlan(label, cls, kinds, _PATCHER)
 
 
-def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, building: _Building) -> None:
+def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, state: _BuildState) -> None:
     try:
         fields = hints.fields_of(annotation)
     except TypeError as exc:
@@ -355,7 +355,7 @@ def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, building: _Building
     plans: list[Plan] = []
     for field in fields:
         try:
-            plans.append(_build(field.annotation, building))
+            plans.append(_build(field.annotation, state))
         except Unfit as unfit:
             raise unfit.at(f".{field.name}") from None
     if isinstance(plan, ObjectPlan):
@@ -382,17 +382,17 @@ def _unsupported(label: str, origin: type[Any]) -> Unfit:
 # ---------------------------------------------------------------- unions
 
 
-def _build_union(annotation: Any, args: tuple[Any, ...], building: _Building) -> Plan:
+def _build_union(annotation: Any, args: tuple[Any, ...], state: _BuildState) -> Plan:
     label = hints.label(annotation)
     members: list[Plan] = []
     for arg in args:
-        plan = _build(arg, building)
+        plan = _build(arg, state)
         if isinstance(plan, AnyPlan):
             return plan
         members.extend(plan.members if isinstance(plan, UnionPlan) else (plan,))
     members = list(dict.fromkeys(members))
     union = UnionPlan(label, members)
-    building.unions.append(union)
+    state.unions.append(union)
     return union
 
 
@@ -467,7 +467,7 @@ def _build_enum(label: str, cls: type[Enum]) -> Plan:
 
 
 class MixedEnum(EnumScalar):
-    """An Enum of other values, which msgspec cannot read; written as if without annotation."""
+    """An Enum that msgspec cannot read. Its values are written as if without annotation."""
 
     __slots__ = ("by_value",)
 

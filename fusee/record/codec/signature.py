@@ -1,15 +1,15 @@
-"""One call as one payload: the arguments by name, checked against the function's types.
+"""Encode the arguments of a call as one payload, checked against the function's annotations.
 
     {"order": {...}, "retries": 3, "*": [...], "**": {...}}
 
-Names, not positions: a parameter may move, and one that was added later takes its
-default when an old call is read. No arguments are no bytes. A workflow's defaults are
-written with the call, since a deploy that changes one must not change runs in progress.
+Arguments are stored by name, so a parameter may move, and a new one takes its default when an old
+call is read. A call without arguments is zero bytes. A workflow's defaults are stored with the
+call, because a deploy that changes a default must not change open runs.
 
-Steps run later than they are called, after the record of the call is durable, so what
-they receive must not follow later changes: `snapshot_call` returns what the record says.
-A step receives the arguments that its caller passed and no others, and a keyword stays a keyword.
-So a step may have parameters of any type, as long as no argument is passed for them.
+A step runs only after the record of its call is durable, and the workflow may change the arguments
+in the meantime. So `snapshot_call` returns a copy that matches the record. The step receives only
+the arguments that were passed, and a keyword stays a keyword. It may therefore have parameters of
+any type, as long as no argument is passed for them.
 """
 
 from __future__ import annotations
@@ -62,20 +62,20 @@ class _Param(msgspec.Struct, frozen=True):
     annotated: bool
     codec: Codec
     index: int
-    """Place among the positional parameters, -1 for the others."""
+    """The index among the positional parameters; -1 for other parameters."""
     refusal: str = ""
-    """Why no value but None may be passed: the annotation cannot be stored, or resolved."""
+    """If set, the error for any argument but None: the annotation cannot be stored or resolved."""
 
 
 class _HiddenDefault:
-    """Stands for a step's default in messages, since a `partial` may have bound a password."""
+    """Replaces a step's default in messages, because a `partial` may have bound a password."""
 
     def __repr__(self) -> str:
         return "..."
 
 
 def name_of(fn: Any) -> str:
-    """Return the name of a callable: of what a partial wraps, of a callable object's class."""
+    """Return the name of a function, of a partial's function, or of a callable object's class."""
     while isinstance(fn, functools.partial):
         fn = fn.func
     name = getattr(fn, "__qualname__", None)
@@ -83,10 +83,11 @@ def name_of(fn: Any) -> str:
 
 
 class CallSignature:
-    """The parameters and result of a workflow (`skip_first`, its context) or of a step.
+    """Encodes the arguments and the result of a workflow or a step.
 
-    A call that does not fit raises `PayloadMismatch` for a workflow; for a step it raises
-    `TypeError` as the call itself would, or `EncodeError`, which is one.
+    `skip_first` marks a workflow, whose first parameter is its context. A call that does not fit a
+    workflow raises `PayloadMismatch`. For a step it raises `TypeError`, as the call itself would,
+    or its subclass `EncodeError`.
     """
 
     _may_supply_leading = False
@@ -119,7 +120,8 @@ class CallSignature:
         self._positional = tuple(positional)
         self._plains = tuple(() if p.refusal else p.codec.plan.plain for p in positional)
         self._plain_shapes: set[tuple[type, ...]] = set()
-        """Types of arguments seen before that need no look; bounded by the kinds of scalars."""
+        """The combinations of argument types that are known to be plain. Only scalar types
+        occur, which bounds the set."""
         self._by_name = {p.name: p for p in self._params}
         self._set_direct(keep_defaults=skip_first)
         if skip_first:
@@ -166,7 +168,7 @@ class CallSignature:
         return _Param(parameter.name, key, kind, parameter.default, annotated, codec, place)
 
     def _set_direct(self, *, keep_defaults: bool) -> None:
-        """Set which numbers of positional arguments need no binding."""
+        """Set how many positional arguments a call may have to skip `Signature.bind`."""
         self._keep_defaults = keep_defaults
         needed = [p for p in self._positional if p.default is Parameter.empty]
         keyword_only = [p for p in self._params if p.kind is Parameter.KEYWORD_ONLY]
@@ -187,7 +189,7 @@ class CallSignature:
         return self._write(self._lower(self._place(args, kwargs)))
 
     def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
-        """Return the payload of a call that is known to be readable as the registered types."""
+        """Return the payload of a call, after checking that it can be decoded again."""
         if not kwargs and self._is_plain(args):  # Plain values are their own decoding.
             return self._write(dict(zip(self._names, args)))  # noqa: B905
         data = self.encode_call(args, kwargs)
@@ -198,7 +200,7 @@ class CallSignature:
         return data
 
     def check_json(self, data: bytes) -> bytes:
-        """Return the payload of a call whose arguments a person wrote as one JSON object."""
+        """Return the payload of a call whose arguments an operator has typed as a JSON object."""
         names = [param.key for param in self._params]
         try:
             given = _read_members(data) if data else {}
@@ -224,7 +226,7 @@ class CallSignature:
     def snapshot_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
-        """Return the payload and the arguments to call the function with later."""
+        """Return the payload of a step's call, and a copy of the arguments to run it with."""
         if not kwargs and (tuple(map(type, args)) in self._plain_shapes or self._is_plain(args)):
             try:
                 data = write(dict(zip(self._names, args))) if args else b""  # noqa: B905
@@ -236,13 +238,13 @@ class CallSignature:
         placed = self._place(args, kwargs)
         lowered = self._lower(placed)
         data = self._write(lowered)
-        safe = [(p, self._safe(p, value, lowered[p.key])) for p, value in placed]
+        safe = [(p, self._snapshot(p, value, lowered[p.key])) for p, value in placed]
         return data, *_as_given(safe, kwargs)
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Return the arguments of a snapshot for one call: what it does to them no other sees."""
+        """Return a copy of the arguments for one attempt, so that others do not see its changes."""
         if not kwargs and self._is_plain(args):
             return args, kwargs
         placed = self._place(args, kwargs)
@@ -276,7 +278,7 @@ class CallSignature:
                 precedes_rest = has_rest and param.default is not Parameter.empty
                 is_supplied = not args and self._may_supply_leading
                 if needs_position and (param.key in layout or (precedes_rest and not is_supplied)):
-                    # It was added since, and later arguments must keep their places.
+                    # The parameter is new, and the later arguments must keep their positions.
                     args.append(self._copy(param, param.default))
                 else:
                     has_gap = has_gap or layout.get(param.key, False)
@@ -305,7 +307,7 @@ class CallSignature:
             elif param.default is Parameter.empty:
                 raise self._missing(param)
             else:
-                # The code's own object belongs to all runs and replays.
+                # Copy the default, because all runs and replays share it.
                 placed.append((param, self._copy(param, param.default)))
         if len(self._positional) == len(self._params):
             return tuple(map(_value_of, placed)), {}
@@ -330,7 +332,7 @@ class CallSignature:
         return self._params
 
     def _is_plain(self, args: Sequence[Any]) -> bool:
-        """Whether positional arguments fit by number and are all written as they are."""
+        """Whether the number of positional arguments fits, and none of them needs conversion."""
         shape = tuple(map(type, args))
         if shape in self._plain_shapes:
             return True
@@ -351,18 +353,20 @@ class CallSignature:
             raise error(f"{exc}; {self.where} is {self.text}") from None
         placed: _Placed = [(self._by_name[name], v) for name, v in bound.arguments.items()]
         if self._keep_defaults:
-            placed += [(p, p.default) for p in self._params if self._keeps(p, bound.arguments)]
+            placed += [
+                (p, p.default) for p in self._params if self._stores_default(p, bound.arguments)
+            ]
             order = {id(p): index for index, p in enumerate(self._params)}
             placed.sort(key=lambda item: order[id(item[0])])
         return placed
 
-    def _keeps(self, param: _Param, given: Mapping[str, Any]) -> bool:
+    def _stores_default(self, param: _Param, given: Mapping[str, Any]) -> bool:
         if param.name in given or param.default is Parameter.empty:
             return False
         try:
             param.codec.encode(param.default)
         except Exception:
-            return False  # such a default stays the code's own
+            return False  # It is not stored, so the run uses the default in the code.
         return True
 
     def _lower(self, placed: _Placed) -> dict[str, Any]:
@@ -395,18 +399,18 @@ class CallSignature:
 
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
-            return self._safe(param, value, param.codec.plan.lower(value))
+            return self._snapshot(param, value, param.codec.plan.lower(value))
         except BaseException as raised:
             pass_on_exit(raised)
             return value  # A default that cannot be stored, and may be compared by identity.
 
-    def _safe(self, param: _Param, value: Any, lowered: Any) -> Any:
+    def _snapshot(self, param: _Param, value: Any, lowered: Any) -> Any:
         if type(value) in param.codec.plan.plain:
             return value
         if not param.annotated:
             try:
                 return copy.deepcopy(value)
-            except BaseException as raised:  # some objects refuse; the record has a copy anyway
+            except BaseException as raised:  # It cannot be copied, so decode it from the record.
                 pass_on_exit(raised)
                 return param.codec.decode(write(lowered))
         try:
@@ -606,7 +610,7 @@ def signature_of(fn: Callable[..., Any], *, follow_wrapped: bool = True) -> insp
 def _signature_of(fn: Any, skip_first: bool, *, follow_wrapped: bool = True) -> inspect.Signature:
     try:
         signature = signature_of(fn, follow_wrapped=follow_wrapped)
-    except (ValueError, TypeError):  # some builtins and proxies do not tell
+    except (ValueError, TypeError):  # Some builtins and proxies have no signature.
         signature = inspect.signature(lambda *args, **kwargs: None)
     parameters = list(signature.parameters.values())
     if skip_first and parameters and parameters[0].kind in _POSITIONAL:
@@ -615,7 +619,7 @@ def _signature_of(fn: Any, skip_first: bool, *, follow_wrapped: bool = True) -> 
 
 
 class _Resolver:
-    """Turns the annotations of one callable into types, one by one so as to name the bad one."""
+    """Resolves the annotations of a callable one by one, so that an error can name the bad one."""
 
     def __init__(self, fn: Any, where: str) -> None:
         self._where = where
@@ -631,7 +635,7 @@ class _Resolver:
         return self._resolve(f"parameter {name!r}", annotation)
 
     def returns(self, annotation: Any) -> Any:
-        """Return the type of what awaiting the result gives."""
+        """Return the result's type. For an awaitable, that is the type that `await` gives."""
         # Behind a partial or a decorator, a class reports the `-> None` of its constructor.
         if self._class is not None and (self._is_class or annotation in (None, "None")):
             return self._class

@@ -1,14 +1,13 @@
-"""Values without annotation: plain JSON, and a tag where JSON cannot say what it was.
+"""The plan of values without annotation: plain JSON, and a tag for each type that JSON lacks.
 
     {"$fusee": ["decimal", "1.10"]}      a tag is an object with this one key
     {"$fusee": ["dict", {"$fusee": 1}]}  a user's dict that has the key itself
 
-A dict that holds the key "$fusee" is always written in the second form, so an object
-with that key is always a tag: users' data cannot be taken for one. Payloads without the
-text `"$fusee"` hold no tag and are read at full speed.
+A dict with the key "$fusee" is always written in the second form, so user data cannot be mistaken
+for a tag. A payload without the text `"$fusee"` has no tag, and msgspec reads it alone.
 
-Classes are written by name and read only if they are known: `know` is called with what
-the annotations of registered workflows and messages reach. Bytes cannot pick a class.
+A class is written by name, and is read only if it is registered: the annotations of a workflow
+mention it, or `register_type` was called for it. Stored bytes cannot select any other class.
 """
 
 from __future__ import annotations
@@ -60,7 +59,7 @@ _known: dict[str, Plan] = {}
 
 
 def know(cls: type, plan: Plan) -> None:
-    """Allow values of `cls` without annotation."""
+    """Allow instances of `cls` in values without annotation."""
     _known[class_name(cls)] = plan
 
 

@@ -76,7 +76,7 @@ def mask_text(text: str) -> str:
 class Redactor:
     """Masks the texts of one failure.
 
-    It remembers each credential that was left out, because the same value may stand elsewhere
+    It remembers each credential that was left out, because the same value may occur elsewhere
     without a name: in the message, in a repr, or in a response that echoes the request.
     """
 

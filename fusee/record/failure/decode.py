@@ -56,7 +56,7 @@ _read = msgspec.json.Decoder(Recorded).decode
 
 
 def decode_failure(data: bytes | memoryview) -> Exception:
-    """Return the exception that was recorded. Raises `DecodeError` for foreign bytes."""
+    """Rebuild a recorded exception. Raises `DecodeError` if the bytes are not a failure."""
     try:
         recorded = _read(data)
     except Exception as exc:
@@ -66,9 +66,9 @@ def decode_failure(data: bytes | memoryview) -> Exception:
         if recorded.version >= EXACT_VERSION:
             return _ExactRebuilder(recorded).rebuild()
         return _Version1Rebuilder().rebuild(recorded)
-    except BaseException as raised:  # a class that fights back is as good as gone
+    except BaseException as raised:  # Treat a class that raises here as missing.
         pass_on_exit(raised)
-        return _lost(recorded)
+        return _step_failed(recorded)
     finally:
         exact_names.reset(token)
 
@@ -103,7 +103,7 @@ class _ExactRebuilder:
     def _create(self, node: Recorded) -> Exception:
         if node.converted is not None:
             converted = self._values.value(node.converted)
-            return converted if isinstance(converted, Exception) else _lost(node)
+            return converted if isinstance(converted, Exception) else _step_failed(node)
         cls = self._class_of(node)
         if node.group:
             children = [self._exception(child.same_as) for child in node.group]
@@ -112,11 +112,11 @@ class _ExactRebuilder:
                     create: Any = cast("Any", ExceptionGroup).__new__
                     return cast("Exception", create(cls, node.args[0], children))
             return _plain_group(node, node.args[0], children)
-        if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # It was lost before.
-            return _lost(node, self._values.value(node.state[BASES_ATTRIBUTE]))
+        if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # Its class was missing before.
+            return _step_failed(node, self._values.value(node.state[BASES_ATTRIBUTE]))
         exc = None if cls is None else self._instance(cls, node)
         if exc is None:
-            exc = _lost(node)
+            exc = _step_failed(node)
             if "type" in node.state:  # That attribute replaces the name, which `is_error` needs.
                 exc.__dict__[BASES_ATTRIBUTE] = (node.type, *node.bases)
         return exc
@@ -126,7 +126,7 @@ class _ExactRebuilder:
             return find_class(node.type)
         try:
             return stand_in_for((node.type, *node.bases), _existing_bases(node.bases))
-        except Exception:  # The bases do not go together, or one of them allows no subclass.
+        except Exception:  # The bases are incompatible, or one of them allows no subclass.
             return None
 
     def _instance(self, cls: type[Exception], node: Recorded) -> Exception | None:
@@ -137,7 +137,7 @@ class _ExactRebuilder:
             builtin: Any = next(base for base in cls.__mro__ if is_builtin(base))
             return cast("Exception", builtin.__new__(cls))
         # A class of an extension module can only be created by its own `__new__`.
-        return _bare(cls, tuple(map(self._values.value, node.args)))
+        return _allocate(cls, tuple(map(self._values.value, node.args)))
 
     def _fill(self, exc: Exception, node: Recorded) -> None:
         is_lost = BASES_ATTRIBUTE in exc.__dict__
@@ -183,13 +183,13 @@ class _Version1Rebuilder:
         cls = find_class(node.type)
         if node.group:
             return self._group(cls, node, args)
-        if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # It was lost before.
-            return _lost(node, self._item(node.state[BASES_ATTRIBUTE]))
+        if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # Its class was missing before.
+            return _step_failed(node, self._item(node.state[BASES_ATTRIBUTE]))
         if cls is not None:
-            exc = _bare(cls, args)
+            exc = _allocate(cls, args)
             if exc is not None:
                 return exc
-        return _lost(node)
+        return _step_failed(node)
 
     def _group(
         self, cls: type[Exception] | None, node: Recorded, args: tuple[Any, ...]
@@ -216,7 +216,7 @@ class _Version1Rebuilder:
                     return None
         try:
             return ANY.lift(item)
-        except Exception:  # a class that is gone: the plain form says more than nothing
+        except Exception:  # The class is missing, so return the plain JSON.
             return cast("Any", item)
 
 
@@ -263,8 +263,8 @@ def _existing_bases(names: Iterable[str]) -> tuple[type[Exception], ...]:
     return tuple(found)
 
 
-def _lost(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
-    lost = _bare(_stand_in(_existing_bases(bases or node.bases)), (node.text,))
+def _step_failed(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
+    lost = _allocate(_stand_in(_existing_bases(bases or node.bases)), (node.text,))
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)
     assign(lost, "type", node.type)
@@ -289,14 +289,15 @@ def _stand_in(bases: tuple[type[Exception], ...]) -> type[StepFailed]:
     }
     try:
         made: Any = type(StepFailed.__name__, (StepFailed, *bases), members)
-    except Exception:  # They do not go together, or one of them wants no more subclasses.
+    except Exception:  # The bases are incompatible, or one of them allows no subclass.
         return StepFailed
     stand_in: type[StepFailed] = made
     return stand_in
 
 
-def _bare(cls: type[Exception], args: tuple[Any, ...]) -> Exception | None:
-    """Return an instance made without its constructor, None if the class refuses."""
+def _allocate(cls: type[Exception], args: tuple[Any, ...]) -> Exception | None:
+    """Return an instance created without its constructor, or None if the class does not allow
+    that."""
     builtin = next(c for c in cls.__mro__ if is_builtin(c))
     for maker in (cls, builtin):
         try:
@@ -323,11 +324,20 @@ def _find_class_exactly(name: str) -> type[Exception] | None:
 
 
 def is_error(exc: BaseException, name: str) -> bool:
-    """Return whether `exc` is of the class "pkg.CardError" (or "pkg:CardError"), or was.
+    """Return whether an exception is of a class that is given by its name.
 
-    True for subclasses, as in an `except` clause, and for a `StepFailed` whose recorded
-    class or one of its bases has the name. A package's public name serves for a class it
-    defines in a private module: "stripe.CardError" for "stripe._error:CardError".
+    Use this when the workflow's module does not import the class. As in an `except` clause,
+    subclasses match. So does a `StepFailed` whose recorded class, or one of its bases, has the
+    name.
+
+    Args:
+        exc: The exception to test.
+        name: The class as "pkg.CardError" or "pkg:CardError". A package's public name also matches
+            a class in one of its private modules: "stripe.CardError" matches
+            "stripe._error:CardError".
+
+    Returns:
+        True if the class or one of its bases has the name.
     """
     names = [name_of_class(cls) for cls in type(exc).__mro__]
     if isinstance(exc, StepFailed):

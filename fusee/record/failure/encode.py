@@ -79,7 +79,7 @@ def encode_failure(exc: BaseException) -> bytes:
             return write(_Version1Recorder().record(error, 0))
         redactor = Redactor()
         recorded = _ExactRecorder(redactor).record(error)
-        if redactor.secrets:  # They may also stand in texts that were written before they were met.
+        if redactor.secrets:  # They may also occur in texts that the first pass had written.
             recorded = _ExactRecorder(redactor).record(error)
         return write(recorded)
     except BaseException as bad:
@@ -88,7 +88,7 @@ def encode_failure(exc: BaseException) -> bytes:
 
 
 def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
-    """Return the class as "module:qualname" and the message, without rebuilding anything."""
+    """Return the class as "module:qualname" and the message, without rebuilding the exception."""
     try:
         summary = _read_summary(data)
     except Exception as exc:
@@ -100,7 +100,7 @@ def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
 
 
 def _as_error(exc: BaseException) -> BaseException:
-    """Return what to record for an exception that would act on the code it is raised in."""
+    """Return the exception to record. One that would cancel or end its receiver is wrapped."""
     if any(name_of_class(cls) == _CANCELLED for cls in type(exc).__mro__):
         error: Exception = StepCancelled(
             "the step raised CancelledError though nobody had cancelled it"
@@ -108,7 +108,7 @@ def _as_error(exc: BaseException) -> BaseException:
             spontaneous=True,
         )
     elif isinstance(exc, (StopIteration, StopAsyncIteration)):
-        # As PEP 479 has it: raised into a coroutine, these would end it in silence.
+        # As in PEP 479: raised inside a coroutine, these would end it silently.
         error = RuntimeError(f"the step raised {type(exc).__name__}")
         error.__cause__ = exc
     else:
@@ -221,7 +221,7 @@ class _Version1Recorder:
         if id(exc) in self._numbers:
             return Recorded(same_as=self._numbers[id(exc)])
         number = self._numbers[id(exc)] = len(self._numbers) + 1
-        self._kept.append(exc)  # an id means something only while its object lives
+        self._kept.append(exc)  # An id is unique only while its object is alive.
         cls = class_of(exc)
         notes, old_traceback, old_text = _notes_of(exc)
         deeper = depth + 1 < ERROR_CHAIN_MAX and number < _EXCEPTIONS_MAX
@@ -234,13 +234,13 @@ class _Version1Recorder:
             traceback=_traceback_of(exc, old_traceback),
         )
         self._left -= len(node.traceback)
-        it: Any = exc  # what isinstance narrows has its own opinion of the arguments
+        it: Any = exc  # Keeps type checkers from narrowing it below.
         args: Iterable[Any] = exc.args
         children: tuple[BaseException, ...] = ()
         if isinstance(exc, BaseExceptionGroup):
             children = cast("BaseExceptionGroup[BaseException]", exc).exceptions
             args = (cast("BaseExceptionGroup[BaseException]", exc).message,)
-        # From here on the order is that of the rebuilder, which meets the same numbers.
+        # The rebuilder visits the parts in this order, so a reference follows its target.
         node.args = [self._item(item, depth, deeper) for item in tuple(args)[:_ITEMS_MAX]]
         if children:
             node.group = self._group(children, depth, node) if deeper else []
@@ -307,14 +307,14 @@ def _state_of(exc: BaseException) -> list[tuple[str, Any]]:
             value = member.__get__(exc, cls)
         except BaseException:  # an empty slot
             continue
-        # A C field is None until it is set; a slot that is None was set so.
+        # A C field is None until it is set, but a slot is None only if code has set it.
         if value is not None or not is_builtin(member.__objclass__):
             state.append((name, value))
     return state
 
 
 def _notes_of(exc: BaseException) -> tuple[list[str], str, str]:
-    """Return the user's notes, and traceback and message kept by an earlier recording."""
+    """Return the user's notes, and the traceback and message from an earlier recording."""
     notes: list[str] = []
     old_traceback = old_text = ""
     found: Any = getattr(exc, "__notes__", None)
@@ -333,12 +333,12 @@ def _notes_of(exc: BaseException) -> tuple[list[str], str, str]:
 
 def _traceback_of(exc: BaseException, old: str) -> str:
     try:
-        # Not `extract_tb`, which walks the code of each frame for columns that nobody reads here.
+        # Not `extract_tb`, which scans each frame's code for column numbers that are not needed.
         frames = traceback.StackSummary.extract(
             traceback.walk_tb(exc.__traceback__), limit=-_FRAMES_MAX
         )
-        # Not as `format_list` has it: the marks under its lines differ between Pythons, and a
-        # run may be recorded by one and replayed by another.
+        # Not `format_list`: its carets differ between Python versions, and one version may record
+        # a run that another replays.
         new = "".join(
             f'  File "{frame.filename}", line {frame.lineno}, in {frame.name}\n'
             + (f"    {frame.line}\n" if frame.line else "")

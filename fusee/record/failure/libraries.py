@@ -1,7 +1,7 @@
-"""What Fusee knows about the errors of common libraries, and about the objects in them.
+"""Special handling for the errors of common libraries, and for the objects inside them.
 
-No library is imported here: a class is recognised by its name. Only properties that are listed
-here are evaluated, because any other one may read from a socket or a database.
+No library is imported here: a class is recognised by its name. Only the properties listed here are
+evaluated, because any other one may read from a socket or a database.
 """
 
 from __future__ import annotations
@@ -76,9 +76,7 @@ def _copy_public(value: Any, contents: Contents) -> None:
 
 def _copy_body(response: Any, contents: Contents) -> None:
     contents.kind = "response"
-    body = response.__dict__.get(
-        "_content"
-    )  # `content` would download a body that is still unread.
+    body = response.__dict__.get("_content")  # `content` would download an unread body.
     if isinstance(body, bytes):
         contents.attributes["content"] = body
 

@@ -19,22 +19,22 @@ from fusee.record.codec.plan import class_name, class_of
 from fusee.record.main_module import find_recorded
 
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
-"""How the note begins that stands for the lost `__traceback__`."""
+"""The start of the note that replaces the original `__traceback__`."""
 TEXT_MARK = "Recorded message: "
-"""How the note begins that keeps a message which the rebuilt exception does not say."""
+"""The start of the note that holds the original message, if the rebuilt one differs."""
 FAILURE_TAG = "failure"
 EXACT_VERSION = 2
 """The version of the form that runs of format level 3 and later write."""
 BASES_ATTRIBUTE = "_fusee_bases"
-"""Where a StepFailed keeps the names of the lost class's bases, for `is_error`."""
+"""The attribute in which a `StepFailed` keeps the bases of the missing class, for `is_error`."""
 
 _HEAP_TYPE = 1 << 9
-# AttributeError.obj and NameError.name: `obj` may be anything, even what holds the world.
+# `AttributeError.obj` may be any object, however large. The other two are recorded separately.
 _SKIPPED = frozenset(("obj", "exceptions", "args"))
 
 
 class Recorded(msgspec.Struct, omit_defaults=True, rename={"number": "n"}):
-    """One exception. With `same_as` it is one that was met before, and the rest is empty."""
+    """One recorded exception. If `same_as` is set, it is only a reference to that number."""
 
     type: str = ""
     text: str = ""
@@ -100,12 +100,12 @@ def is_attribute_name(name: object) -> bool:
 
 
 def find_object(name: str) -> Any:
-    """Return what "module:qualname" names in a module that is imported already, or None."""
+    """Return the object "module:qualname" from a module that is already imported, or None."""
     return find_recorded(name, find_exactly)
 
 
 def find_exactly(name: str) -> Any:
-    """Do as `find_object`, but do not try the other names of a script's module."""
+    """Like `find_object`, but without trying the other names of a script's module."""
     module, _, qualname = name.partition(":")
     # Through __dict__ only: a module's __getattr__ may import what was not imported yet.
     found: Any = sys.modules.get(module)
@@ -116,7 +116,7 @@ def find_exactly(name: str) -> Any:
 
 
 def name_of_class(cls: type) -> str:
-    """Return a class as "module:qualname", whatever its metaclass does."""
+    """Return a class as "module:qualname". Never raises, even if its metaclass does."""
     try:
         return cut(class_name(cls), NAME_BYTES_MAX * 4)
     except BaseException:
@@ -146,7 +146,7 @@ def cut(text: str, limit: int) -> str:
 
 
 def text_of(exc: BaseException) -> str:
-    """Return `str(exc)`, whatever its `__str__` does."""
+    """Return `str(exc)`, or a placeholder if that raises."""
     try:
         return clean(str(exc))
     except BaseException as bad:
@@ -154,7 +154,7 @@ def text_of(exc: BaseException) -> str:
 
 
 def repr_of(value: Any) -> str:
-    """Return `repr(value)`, whatever its `__repr__` does."""
+    """Return `repr(value)`, or a placeholder if that raises."""
     try:
         return clean(repr(value))
     except BaseException as bad:

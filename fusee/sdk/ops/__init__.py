@@ -1,1 +1,1 @@
-"""The workflow's side of individual operations."""
+"""The workflow's side of continue-as-new, search attributes, and recorded time and randomness."""

@@ -1,10 +1,10 @@
-"""What `ctx.continue_as_new(...)` returns, for the workflow to return in its turn.
+"""The workflow's side of `ctx.continue_as_new(...)`.
 
-Nothing is raised, so no `except` of the code can eat it. What can go wrong instead is that the
-code forgets to return it, and that is told twice: by an error in the log as soon as the value is
-dropped, and by the end of the run, which fails if it ends with anything else.
+The call returns a `Continuation`, which the workflow must return. It raises nothing, so that no
+`except` clause can swallow it. If the code forgets to return it, an error is logged when the value
+is dropped, and the run fails when it returns anything else.
 
-The call fixes what the next run knows, so from then on no wait is given a signal (CN-6).
+The call fixes the arguments of the next run, so no wait receives a signal afterwards (CN-6).
 """
 
 from __future__ import annotations
@@ -25,24 +25,26 @@ if TYPE_CHECKING:
 
 
 class Continuation:
-    """The next run, with its arguments as they were at the call (CN-9)."""
+    """The next run, with its arguments as they were at the time of the call (CN-9)."""
 
-    __slots__ = ("_say", "site", "start")
+    __slots__ = ("_log_error", "site", "start")
 
-    def __init__(self, start: Callable[[], Started], site: str, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, start: Callable[[], Started], site: str, log_error: Callable[[str], None]
+    ) -> None:
         self.start = start
-        """Returns the record that begins the next run, when this one ends."""
+        """Returns the record that starts the next run. The engine calls it when this run ends."""
         self.site = site
-        """Where the code has made it."""
-        self._say: Callable[[str], None] | None = say
+        """The place of the call in the user's code."""
+        self._log_error: Callable[[str], None] | None = log_error
 
     def __del__(self) -> None:
-        if self._say is not None:
-            self._say(_not_returned(self.site))
+        if self._log_error is not None:
+            self._log_error(_not_returned(self.site))
 
     def was_returned(self) -> None:
-        """It has reached its end, and may be forgotten."""
-        self._say = None
+        """Note that the workflow has returned it, so that dropping it logs no error."""
+        self._log_error = None
 
 
 def _not_returned(site: str) -> str:
@@ -54,9 +56,9 @@ def _not_returned(site: str) -> str:
 
 
 def check_nothing_pending(pending: Iterable[Any]) -> None:
-    """Raise `PendingAtContinue` for steps with effects that the code could await (CN-5).
+    """Raise `PendingAtContinue` for pending steps with effects that the code can await (CN-5).
 
-    For the others the end of the run waits: the code may have no handle of them.
+    The code may have no handle for other steps with effects, so the end of the run waits for those.
     """
     steps = (op for op in pending if op.kind is OpKind.STEP and not op.read_only)
     names = [f"'{op.name}'" for op in steps if not (op.cancel_requested or CLOSING in op.variables)]
@@ -69,24 +71,24 @@ def check_nothing_pending(pending: Iterable[Any]) -> None:
 
 
 class Unseen:
-    """The signals that waits were given and that the code has not looked at (CN-8)."""
+    """The signals that were delivered to a wait, but that the code has not read yet (CN-8)."""
 
-    __slots__ = ("_say", "numbers", "site")
+    __slots__ = ("_log_error", "numbers", "site")
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._say = say
+    def __init__(self, log_error: Callable[[str], None]) -> None:
+        self._log_error = log_error
         self.numbers: set[int] = set()
         self.site: str | None = None
-        """Where the code has fixed the arguments of the next run, once it has."""
+        """The place where the code called `continue_as_new`, or None if it has not."""
 
-    def look(self, number: int, name: str, *, takes: bool) -> None:
-        """The code takes the value of a wait, or only asks whether it is done."""
+    def note_read(self, number: int, name: str, *, takes: bool) -> None:
+        """Note that the code takes the value of a wait, or only asks whether the wait is done."""
         if number not in self.numbers:
             return
         if self.site is not None:
             if not takes:
-                return  # Who cleans up asks so; the answer can reach no next run.
-            self._say(
+                return  # Cleanup code asks this, and the answer cannot affect the next run.
+            self._log_error(
                 f"signal '{name}' is taken from its wait after ctx.continue_as_new(...) at"
                 f" {self.site}: it is neither in the arguments nor left to the next run"
             )
@@ -94,9 +96,9 @@ class Unseen:
 
 
 def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> RunOutcome | None:
-    """Return the hold of code that only a signal could move, though it gets none (CN-7)."""
+    """Return a hold if the code waits only for signals, which now go to the next run (CN-7)."""
     if machine.history is not None and machine.history.deliveries:
-        return None  # It did go on.
+        return None  # The journal has further outcomes, so the run was not stuck here.
     if not pending or any(op.kind is not OpKind.WAIT or op.due_us for op in pending):
         return None
     names = ", ".join(dict.fromkeys(f"'{op.name}'" for op in pending))
@@ -109,7 +111,7 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> RunO
 
 
 def ending_of(value: Any, site: str, unseen: Unseen) -> RunOutcome:
-    """Return how a run ends whose code has made a continuation, at `site`."""
+    """Return the outcome of a run that called `continue_as_new` at `site` and returned `value`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()

@@ -1,7 +1,7 @@
-"""What runs can be found by: `SearchKey[str]("Customer")`, set at the start or by the code.
+"""Search keys, such as `SearchKey[str]("Customer")`, and the search attributes of a loaded run.
 
-A module-level object, like those of messages: the workflow and whoever starts it agree on the name
-and the type, and the type checker refuses any other value.
+Like a signal, a key is a module-level object. The workflow and its callers share it, so they agree
+on the name, and a type checker can reject a wrong value.
 """
 
 from __future__ import annotations
@@ -29,12 +29,15 @@ _RESERVED = frozenset(
         *("parent", "schedule", "and", "or", "not"),
     )
 )
-"""Fields that every run has or will have, and words that cannot stand for one in a query."""
+"""The built-in fields of a run, including future ones, and the keywords of the query language."""
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 
 
 class SearchChange:
-    """What `SearchKey.set` and `unset` return, for `ctx.set_search` and `engine.options`."""
+    """A change of one search attribute, made by `SearchKey.set` or `SearchKey.unset`.
+
+    Pass it to `ctx.set_search` or `engine.options`.
+    """
 
     __slots__ = ("attribute", "name")
 
@@ -44,9 +47,16 @@ class SearchChange:
 
 
 class SearchKey(Generic[T]):
-    """An attribute by which runs are found: `Total > 100`.
+    """The name and the type of a search attribute, for queries such as `Total > 100`.
 
-    T is one of str, list[str], int, float, bool and datetime.
+    Define it at module level, as in `total = fusee.SearchKey[int]("Total")`. The type is `str`,
+    `list[str]`, `int`, `float`, `bool` or `datetime`.
+
+    Args:
+        name: The attribute's name in queries: letters, digits and underscores.
+
+    Raises:
+        ValueError: If the name is invalid or reserved.
     """
 
     def __init__(self, name: str) -> None:
@@ -70,10 +80,15 @@ class SearchKey(Generic[T]):
             ) from None
 
     def set(self, value: T) -> SearchChange:
-        """Return the change that gives a run this value.
+        """Return the change that sets the attribute.
 
-        Raises `TypeError` for a value of another type, and `ValueError` for one over 2 KiB, a
-        number that is none or has over 64 bits, and a datetime without time zone.
+        Args:
+            value: The new value.
+
+        Raises:
+            TypeError: If the value has another type than the key.
+            ValueError: If the value is larger than 2 KiB, a number is not finite or needs more than
+                64 bits, or a datetime has no time zone.
         """
         try:
             attribute = self._read(value)
@@ -82,7 +97,7 @@ class SearchKey(Generic[T]):
         return SearchChange(self.name, attribute)
 
     def unset(self) -> SearchChange:
-        """Return the change that takes the value away."""
+        """Return the change that removes the attribute."""
         return SearchChange(self.name, None)
 
     def __repr__(self) -> str:
@@ -90,7 +105,7 @@ class SearchKey(Generic[T]):
 
 
 def collect(changes: Iterable[SearchChange]) -> Changes:
-    """Return changes by name; the last one of a name counts."""
+    """Return the changes by name. The last change of a name wins."""
     found: Changes = {}
     for change in changes:
         if not isinstance(change, SearchChange):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -100,7 +115,7 @@ def collect(changes: Iterable[SearchChange]) -> Changes:
 
 
 def check_count(attributes: Attributes) -> Attributes:
-    """Return the attributes of a run. Raises `ValueError` for too many."""
+    """Return the attributes unchanged. Raises `ValueError` if there are too many."""
     if len(attributes) > ATTRIBUTES_MAX:
         raise ValueError(
             f"a run has at most {ATTRIBUTES_MAX} search attributes, and this would make"
@@ -110,17 +125,17 @@ def check_count(attributes: Attributes) -> Attributes:
 
 
 class Describer(Protocol):
-    """The loaded run that says what it is found by."""
+    """The activation whose search attributes are changed."""
 
     machine: Machine
 
     def check_may_record(self, what: str) -> bool:
-        """Raise unless code of the run is running; False: it is to have no effects."""
+        """Raise unless the run's code is executing. Return False if the call must do nothing."""
         ...
 
 
 class Described:
-    """What one run is found by, as far as its code has come."""
+    """The search attributes of one run, at the point that its code has reached."""
 
     __slots__ = ("_run", "attributes")
 
@@ -129,11 +144,11 @@ class Described:
         self.attributes = attributes
 
     def close(self) -> None:
-        """The run has left memory: let go of it."""
+        """Drop the reference to the activation, which has left memory."""
         self._run = None
 
     def change(self, changes: Changes) -> None:
-        """Number a change. Raises `ValueError` when there would be too many attributes."""
+        """Record a change. Raises `ValueError` if the run would have too many attributes."""
         assert self._run is not None, "a run that left memory has no context to call"
         if not self._run.check_may_record("set_search()"):
             return
@@ -155,7 +170,7 @@ def _check_type(value: object, *wanted: type) -> None:
 
 
 def _check_text(text: str) -> int:
-    """Return how many bytes a text has."""
+    """Validate a string, and return its length in bytes."""
     _check_type(text, str)
     if "\0" in text:
         raise ValueError("a text without NUL characters")
@@ -177,7 +192,7 @@ def _text(value: str) -> Attribute:
 
 def _list(value: list[str]) -> Attribute:
     _check_type(value, list)
-    # Each item counts, also one that is empty.
+    # The number of items is limited too, because they may be empty.
     _check_size(max(sum(map(_check_text, value)), len(value)))
     return Attribute(AttributeKind.LIST, tuple(value))
 

@@ -1,4 +1,4 @@
-"""Time and chance of a run: each value is drawn once, journaled, and the same on every replay."""
+"""Time and random values for workflow code. Each is recorded once and repeated on every replay."""
 
 from __future__ import annotations
 
@@ -12,23 +12,24 @@ from fusee.record.kinds import Drawn, OpKind
 
 
 class Drawer(Protocol):
-    """The loaded run that draws."""
+    """The activation that records the values."""
 
     machine: Machine
 
     def immediate(self, record: Drawn) -> Drawn | None:
-        """Record a draw and return the record that counts; None if the run is leaving memory."""
+        """Record a value and return its record, or None if the run is leaving memory."""
         ...
 
     def check_may_record(self, what: str) -> bool:
-        """Raise unless code of the run is running; False: it is to have no effects."""
+        """Raise unless the run's code is executing. Return False if the call must do nothing."""
         ...
 
 
 class RunRandom(Random):
-    """The generator of a run. Its state is the run's, so only the code of the run draws from it.
+    """The generator behind `ctx.rng`, which only the run's own code may use.
 
-    What a query or a step's function took would be missing in a replay, which repeats neither.
+    A replay repeats neither queries nor step functions, so it would miss the numbers that they
+    drew.
     """
 
     check: Callable[[], None]
@@ -44,12 +45,12 @@ class RunRandom(Random):
         return super().getrandbits(k)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Let copies be ordinary generators: they are nobody's but of who made them."""
+        """Copy and pickle as an ordinary `Random`, which does not belong to the run."""
         return Random, (), self.getstate()
 
 
 class Draws:
-    """What `ctx.now`, `random`, `rng` and `uuid4` return in one run."""
+    """The source of `ctx.now`, `ctx.random`, `ctx.rng` and `ctx.uuid4` for one run."""
 
     __slots__ = ("_clock_us", "_entropy", "_rng", "_run")
 
@@ -62,7 +63,7 @@ class Draws:
         self._rng: RunRandom | None = None
 
     def close(self) -> None:
-        """The run has left memory: let go of it."""
+        """Drop the reference to the activation, which has left memory."""
         self._run = self._rng = None
 
     def _draw(self, op: OpKind, fresh: bytes) -> bytes:
@@ -72,7 +73,7 @@ class Draws:
         return fresh if drawn is None else drawn.value
 
     def now_us(self) -> int:
-        """Return group time, never behind the last time this run saw."""
+        """Return the group's time, but never less than the last time that this run saw."""
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
         fresh = max(self._clock_us(), machine.now_us)
