@@ -26,16 +26,16 @@ from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
 from fusee.record.main_module import replayed_module
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.main_task import error_of, is_over, rest_of
+from fusee.sdk.main_task import error_of, is_fully_closed, rest_of
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
 from fusee.sdk.ops.search import Described
-from fusee.sdk.ops.values import Draws
+from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
-from fusee.sdk.source import call_site, rest_site
+from fusee.sdk.source import call_site, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
-from fusee.sdk.unawaited import note_begun
+from fusee.sdk.unawaited import track_op
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -146,9 +146,9 @@ class Activation:
         return self._keep(Described(self, self._run.facts().attributes))
 
     @cached_property
-    def draws(self) -> Draws:
+    def draws(self) -> ValueSource:
         """The run's source of time and random values."""
-        return self._keep(Draws(self, self._services.entropy, self._services.now_us))
+        return self._keep(ValueSource(self, self._services.entropy, self._services.now_us))
 
     @cached_property
     def queries(self) -> Queries:
@@ -156,9 +156,9 @@ class Activation:
         return self._keep(Queries(self.loop, self._variables))
 
     @cached_property
-    def unseen(self) -> continue_as_new.Unseen:
+    def unseen(self) -> continue_as_new.UnseenSignals:
         """The signals that waits have received and that the code has not read yet (CN-8)."""
-        return continue_as_new.Unseen(self.run_log.error)
+        return continue_as_new.UnseenSignals(self.run_log.error)
 
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
@@ -230,12 +230,12 @@ class Activation:
             pending = self.pending.values()
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
-            self.run_log.unheard(self.loop.take_errors())
+            self.run_log.log_unawaited(self.loop.take_errors())
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""
         error = error_of(main)
-        if self.loop.has_asyncgens and not is_over(error, self._workflow, self.loop):
+        if self.loop.has_asyncgens and not is_fully_closed(error, self._workflow, self.loop):
             return
         self.loop.forget_done()
         if error is None:
@@ -247,13 +247,13 @@ class Activation:
                 return
         if isinstance(error, Evicted):
             return
-        called = Called.raised(error, rest_site(error))
+        called = Called.raised(error, wait_or_raise_site(error))
         hold = self._workflow.hold_reason(error)
         self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)
 
     def _returned(self, value: Any) -> RunOutcome:
         if (site := self.continued_at) is not None:
-            return continue_as_new.ending_of(value, site, self.unseen)
+            return continue_as_new.continuation_outcome(value, site, self.unseen)
         payload = self._workflow.signature.result_codec.encode(value)
         return RunOutcome(Status.COMPLETED, payload, _RETURNED)
 
@@ -368,7 +368,7 @@ class Activation:
         op = op_type(self, kind, position, name, codec, due_us, default)
         self._add(op)
         if self.machine.history is None and not OP_TRAITS[kind].has_effects:
-            note_begun(self.loop.errors, op)  # It is useless unless the code awaits it.
+            track_op(self.loop.errors, op)  # It is useless unless the code awaits it.
         return op
 
     def check_legacy_wait(self, signal: Signal[Any], due_us: int) -> None:
@@ -397,7 +397,7 @@ class Activation:
         self._check_may_call("sleep")
         op: Op[None] = Op(self, OpKind.SLEEP, PARKED, name)
         if not self.loop.evicting and self.machine.mismatch is None:
-            self.loop.call_soon(op.yielded)
+            self.loop.call_soon(op.finish_yield)
         return op
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import StepCancelled
 from fusee.journal.texts import Called, operation_text
 from fusee.loop.evict import Evicted
-from fusee.sdk.source import definition_site, rest_site
+from fusee.sdk.source import definition_site, wait_or_raise_site
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -26,7 +26,9 @@ def error_of(main: Any) -> BaseException | None:
     return error
 
 
-def is_over(error: BaseException | None, workflow: Workflow[Any, Any], loop: WorkflowLoop) -> bool:
+def is_fully_closed(
+    error: BaseException | None, workflow: Workflow[Any, Any], loop: WorkflowLoop
+) -> bool:
     """Return whether the code has no async generators left to close after its main task ended.
 
     `error` is the task's exception, if any. A run that will be held closes nothing, because the
@@ -49,4 +51,4 @@ def rest_of(
         op = pending[min(pending)]
         text = operation_text(op.kind, op.name)
         what = f"waiting for {text.removeprefix('wait for ')}"
-    return Called("is", what, rest_site(main))
+    return Called("is", what, wait_or_raise_site(main))

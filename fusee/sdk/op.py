@@ -16,10 +16,10 @@ from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.codec.payload import Codec
-from fusee.record.codec.plan import Source
+from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import OpKind, Outcome
-from fusee.sdk.ops.continue_as_new import Unseen
+from fusee.sdk.ops.continue_as_new import UnseenSignals
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepSpec
 
@@ -131,7 +131,7 @@ class Op(WorkflowFuture[T]):
             return call_at_level(level, self.codec.decode, payload)
         return self.codec.decode(payload)
 
-    def yielded(self) -> None:
+    def finish_yield(self) -> None:
         """Complete a sleep of zero length, unless the code has cancelled it."""
         if not self.done():
             set_result(self, None)
@@ -198,7 +198,7 @@ class Op(WorkflowFuture[T]):
             if arrival.outcome is not Outcome.SIGNAL:
                 raise
             # Plain JSON from an operator may have met a constraint that depends on the clock.
-            return False, self.codec.decode_from(Source.DELIVERED_SIGNAL, arrival.payload)
+            return False, self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, arrival.payload)
 
 
 class WaitOp(Op[T]):
@@ -206,7 +206,7 @@ class WaitOp(Op[T]):
 
     __slots__ = ("_signal", "unseen")
 
-    unseen: Unseen
+    unseen: UnseenSignals
     _signal: int
 
     def arrive(self, arrival: OpResult) -> None:

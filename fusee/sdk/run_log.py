@@ -17,7 +17,7 @@ from fusee.base.logging import logger
 from fusee.record.failure.recorded import repr_of
 
 if TYPE_CHECKING:
-    from fusee.sdk.unawaited import Begun
+    from fusee.sdk.unawaited import TrackedOp
 
 LOGGER = logger("fusee.workflow")
 
@@ -40,16 +40,16 @@ class RunLog:
         """Discard all further messages, because the run has left memory."""
         self._mute = _always
 
-    def unheard(self, contexts: Iterable[dict[str, Any]]) -> None:
+    def log_unawaited(self, contexts: Iterable[dict[str, Any]]) -> None:
         """Log the errors that no code awaited, given as contexts of a loop's exception handler.
 
         This also warns about sleeps and waits that no code awaits; see `fusee.sdk.unawaited`.
         """
         for context in contexts:
-            begun: list[Begun] | None = context.get("begun")
+            begun: list[TrackedOp] | None = context.get("begun")
             if begun is not None:
-                for complaint in filter(None, (each.complaint() for each in begun)):
-                    self.warning("%s", complaint)
+                for text in filter(None, (each.warning() for each in begun)):
+                    self.warning("%s", text)
                 continue
             error = context.get("exception")
             trace = _trace_of(error) if error is not None else ""

@@ -122,7 +122,7 @@ def _is_loop_function(code: CodeType) -> bool:
     return code.co_filename.startswith(_ASYNCIO) and code.co_name in _LOOP_FUNCTIONS
 
 
-def rest_site(where: Any) -> str:
+def wait_or_raise_site(where: Any) -> str:
     """Return where a task is waiting, or where an exception was raised; "" if that is unknown."""
     if isinstance(where, BaseException):
         return _raise_site(where)

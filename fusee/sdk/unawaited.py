@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _CALLS = {OpKind.SLEEP: "ctx.sleep(...)", OpKind.WAIT: "ctx.wait_for(...)"}
 
 
-class Begun:
+class TrackedOp:
     """A sleep or a wait that the code has created in the current turn."""
 
     __slots__ = ("_op", "_place")
@@ -36,7 +36,7 @@ class Begun:
         """Return the operation's reference count."""
         return sys.getrefcount(self._op)
 
-    def complaint(self) -> str:
+    def warning(self) -> str:
         """Return the warning at the end of the turn, or "" if the code may still await it."""
         op: Any = self._op
         if op.done() or op._callbacks:
@@ -51,22 +51,22 @@ class Begun:
         )
 
 
-def note_begun(errors: list[dict[str, Any]], op: Op[Any]) -> None:
+def track_op(errors: list[dict[str, Any]], op: Op[Any]) -> None:
     """Add an operation to the loop's list of errors, which is checked at the end of the turn.
 
     Consecutive operations share one entry, because the list has a limited length.
     """
-    latest: list[Begun] | None = errors[-1].get("begun") if errors else None
+    latest: list[TrackedOp] | None = errors[-1].get("begun") if errors else None
     if latest is None:
-        errors.append({"begun": [Begun(op)]})
+        errors.append({"begun": [TrackedOp(op)]})
     else:
-        latest.append(Begun(op))
+        latest.append(TrackedOp(op))
 
 
 def _count_engine_references() -> int:
     """Return the reference count of an operation that only the engine refers to."""
     op: Any = object()
-    pending, called, begun = {1: op}, [op], Begun(op)
+    pending, called, begun = {1: op}, [op], TrackedOp(op)
     del op
     assert len(pending) == len(called)
     return begun.references()

@@ -13,7 +13,7 @@ from pydantic import AfterValidator, BaseModel, Field, FutureDatetime, field_val
 from fusee import Engine, Signal, workflow
 from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.record.codec.payload import codec_for
-from fusee.record.codec.plan import Source
+from fusee.record.codec.plan import JsonSource
 from fusee.record.codec.signature import CallSignature
 from tests.support.aio import in_loop
 from tests.support.payload_classes import refused
@@ -128,7 +128,7 @@ def test_plain_json_is_validated_but_a_delivered_signal_does_not_expire():
 
     with pytest.raises(DecodeError, match="future"):
         codec.decode(typed)
-    assert codec.decode_from(Source.DELIVERED_SIGNAL, typed).at == PAST
+    assert codec.decode_from(JsonSource.DELIVERED_SIGNAL, typed).at == PAST
     assert codec_for(Tags, where="x").decode(b'{"tags":"a,b"}').tags == ["a", "b"]
 
 

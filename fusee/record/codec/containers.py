@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.record.codec.exact import KEY, split_details, with_details, writes_exactly
-from fusee.record.codec.plan import Misfit, Plan, Unfit, describe
+from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, describe
 from fusee.record.codec.scalars import (
     NUMBER,
     as_array,
@@ -39,8 +39,8 @@ def lower_items(item: Plan, values: Iterable[Any]) -> list[Any]:
     try:
         for value in values:
             append(lower(value))
-    except Unfit as unfit:
-        raise unfit.at(f"[{len(out)}]") from None
+    except PlanError as error:
+        raise error.at(f"[{len(out)}]") from None
     return out
 
 
@@ -50,8 +50,8 @@ def lift_items(item: Plan, raw: Any, label: str) -> list[Any]:
     try:
         for value in as_array(raw, label):
             out.append(item.lift(value))  # noqa: PERF401 - the length names the item
-    except Unfit as unfit:
-        raise unfit.at(f"[{len(out)}]") from None
+    except PlanError as error:
+        raise error.at(f"[{len(out)}]") from None
     return out
 
 
@@ -74,7 +74,7 @@ class _ItemsPlan(Plan):
 
     def _check_subclass(self, value: Any) -> None:
         if not isinstance(value, self.accepted):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         check_no_attributes(value, self.label)
 
 
@@ -108,8 +108,8 @@ class SetPlan(_ItemsPlan):
         if not {*map(type, items)} <= self.item.plain:
             try:
                 items = [self.item.lower(one) for one in items]
-            except Unfit as unfit:
-                raise unfit.at("{}") from None
+            except PlanError as error:
+                raise error.at("{}") from None
         items.sort(key=write)
         return items
 
@@ -118,7 +118,7 @@ class SetPlan(_ItemsPlan):
         try:
             return self.base(items)
         except TypeError as exc:
-            raise Unfit(f"{self.label} cannot hold these items: {exc}") from None
+            raise PlanError(f"{self.label} cannot hold these items: {exc}") from None
 
 
 class TuplePlan(Plan):
@@ -152,16 +152,16 @@ class TuplePlan(Plan):
 
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         check_no_attributes(value, self.label)
         if len(value) != len(self.items):
-            raise Misfit(f"expected {self.label}, got a tuple of {len(value)}")
+            raise TypeMismatch(f"expected {self.label}, got a tuple of {len(value)}")
         out: list[Any] = []
         for plan, item in zip(self.items, value, strict=True):
             try:
                 out.append(item if type(item) in plan.plain else plan.lower(item))
-            except Unfit as unfit:
-                raise unfit.at(self._step(len(out))) from None
+            except PlanError as error:
+                raise error.at(self._step(len(out))) from None
         return value if all(map(is_, out, value)) else out
 
     def lift(self, raw: Any) -> Any:
@@ -169,21 +169,21 @@ class TuplePlan(Plan):
         least = len(self.items) - len(self.defaults)
         # NamedTuples may have grown or shrunk at the end; plain tuples must match.
         if len(items) < least or not (self.names or len(items) == least):
-            raise Misfit(f"expected {self.label}, got an array of {len(items)}")
+            raise TypeMismatch(f"expected {self.label}, got an array of {len(items)}")
         out: list[Any] = []
         for plan, item in zip(self.items, items, strict=False):
             try:
                 out.append(plan.lift(item))
-            except Unfit as unfit:
-                raise unfit.at(self._step(len(out))) from None
+            except PlanError as error:
+                raise error.at(self._step(len(out))) from None
         out.extend(self.defaults[len(out) - least :])
         return tuple(out) if self.base is tuple else self.base._make(out)
 
 
 def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
-    """Return the dict that an instance of a subclass of dict stands for. Raises `Unfit`."""
+    """Return the dict that an instance of a subclass of dict stands for. Raises `PlanError`."""
     if not isinstance(value, dict):
-        raise plan.misfit(value)
+        raise plan.mismatch(value)
     members = cast("dict[Any, Any]", value)
     if not writes_exactly():
         return members
@@ -191,7 +191,9 @@ def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
     # msgspec reads the underlying dict, which has neither an OrderedDict's order nor overrides.
     plain = dict(members.items())
     if not dict[Any, Any].__eq__(plain, members):
-        raise Unfit(f"a {describe(value)} holds more than its items; convert it to a dict first")
+        raise PlanError(
+            f"a {describe(value)} holds more than its items; convert it to a dict first"
+        )
     return plain
 
 
@@ -232,14 +234,14 @@ class DictPlan(Plan):
     def _lower_key(self, key: Any) -> Any:
         try:
             lowered = self.key.lower(key)
-        except Unfit as unfit:
-            unfit.text = (
+        except PlanError as error:
+            error.text = (
                 f"the key {key!r:.80} does not fit {self.label}; annotate the keys' type, "
                 "for example dict[int, ...], or convert them to str"
             )
-            raise unfit from None
+            raise error from None
         if split_details(lowered)[1] is not None:
-            raise Unfit(
+            raise PlanError(
                 f"the key {key!r:.80} would lose its time zone or its class; convert the keys to "
                 "UTC or to plain values, or use a list of pairs"
             )
@@ -251,8 +253,8 @@ class DictPlan(Plan):
         for key, item in value.items():
             try:
                 out.append(lower(item))
-            except Unfit as unfit:
-                raise unfit.at(f"[{key!r:.80}]") from None
+            except PlanError as error:
+                raise error.at(f"[{key!r:.80}]") from None
         return out
 
     def lift(self, raw: Any) -> Any:
@@ -261,8 +263,8 @@ class DictPlan(Plan):
         for key, item in zip(self._lift_keys(members), members.values(), strict=False):
             try:
                 out[key] = self.value.lift(item)
-            except Unfit as unfit:
-                raise unfit.at(f"[{key!r:.80}]") from None
+            except PlanError as error:
+                raise error.at(f"[{key!r:.80}]") from None
         return out
 
     def _lift_keys(self, members: dict[str, Any]) -> Iterable[Any]:
@@ -273,7 +275,7 @@ class DictPlan(Plan):
         try:
             keys = msgspec.convert(dict.fromkeys(members), wanted, str_keys=True)
         except msgspec.ValidationError as exc:
-            raise Unfit(f"a key does not fit {self.label}: {exc}") from None
+            raise PlanError(f"a key does not fit {self.label}: {exc}") from None
         return keys
 
 
@@ -305,15 +307,15 @@ class UnionPlan(Plan):
         objects = [member for member in self.members if member.kinds == OBJECT]
         if isinstance(value, dict) and len(objects) == 1:
             return objects[0].lower(value)  # Its error names the key that does not fit.
-        raise Misfit(f"expected {self.label}, got {describe(value)}")
+        raise TypeMismatch(f"expected {self.label}, got {describe(value)}")
 
     def lift(self, raw: Any) -> Any:
         kind = kind_of(raw)
-        failed: Unfit | None = None
+        failed: PlanError | None = None
         for member in self.members:
             if kind in member.kinds:
                 try:
                     return member.lift(raw)
-                except Unfit as unfit:
-                    failed = unfit
-        raise failed or Misfit(f"expected {self.label}, got {kind}")
+                except PlanError as error:
+                    failed = error
+        raise failed or TypeMismatch(f"expected {self.label}, got {kind}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from fusee.record.codec.plan import Plan, Unfit, class_name, class_of
+from fusee.record.codec.plan import Plan, PlanError, class_name, class_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,22 +41,24 @@ class Converter(Plan):
 
     def lower(self, value: Any) -> Any:
         if type(value) is not self.cls:
-            raise self.misfit(value)
+            raise self.mismatch(value)
         try:
             return self.stored.lower(self.encode(value))
-        except Unfit as unfit:
-            raise Unfit(f"the converter of {self.label} returned a wrong value: {unfit}") from None
+        except PlanError as error:
+            raise PlanError(
+                f"the converter of {self.label} returned a wrong value: {error}"
+            ) from None
         except Exception as exc:
-            raise Unfit(f"the converter of {self.label} could not encode it: {exc!r}") from exc
+            raise PlanError(f"the converter of {self.label} could not encode it: {exc!r}") from exc
 
     def lift(self, raw: Any) -> Any:
         stored = self.stored.lift(raw)
         try:
             value = self.decode(stored)
         except Exception as exc:
-            raise Unfit(f"the converter of {self.label} could not decode it: {exc!r}") from exc
+            raise PlanError(f"the converter of {self.label} could not decode it: {exc!r}") from exc
         if type(value) is not self.cls:
-            raise Unfit(f"the converter of {self.label} decoded a {type(value).__qualname__}")
+            raise PlanError(f"the converter of {self.label} decoded a {type(value).__qualname__}")
         return value
 
 
@@ -96,11 +98,11 @@ def from_numpy(value: Any) -> Any:
 
 
 def restore_safe_string(text: str, name: Any) -> Any:
-    """Return text as the safe string class that `name` stands for. Raises `Unfit`."""
+    """Return text as the safe string class that `name` stands for. Raises `PlanError`."""
     if name not in SAFE_STRINGS:
-        raise Unfit(f"{name!r:.80} is not a known kind of text")
+        raise PlanError(f"{name!r:.80} is not a known kind of text")
     module, _, qualname = name.partition(":")
     try:
         return getattr(import_module(module), qualname)(text)
     except ImportError:
-        raise Unfit(f"the text is a {qualname}, but {module} is not installed") from None
+        raise PlanError(f"the text is a {qualname}, but {module} is not installed") from None

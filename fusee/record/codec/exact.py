@@ -14,7 +14,7 @@ from typing import Any, cast
 import msgspec
 
 from fusee.base.format_levels import FormatLevel, level_needed, write_level
-from fusee.record.codec.plan import Unfit
+from fusee.record.codec.plan import PlanError
 
 KEY = "$fusee"
 MARK = b'"$fusee"'
@@ -31,9 +31,9 @@ def writes_exactly() -> bool:
 
 
 def with_details(plain: Any, details: Details) -> Any:
-    """Return the tag for a lowered value and its details. Raises `Unfit` below format level 3."""
+    """Return the tag for a lowered value and its details. Raises `PlanError` below level 3."""
     if not writes_exactly():
-        raise Unfit(level_needed("storing this value in a new run", FormatLevel.EXACT_PAYLOADS))
+        raise PlanError(level_needed("storing this value in a new run", FormatLevel.EXACT_PAYLOADS))
     return {KEY: ["exact", plain, details]}
 
 

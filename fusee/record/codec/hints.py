@@ -23,7 +23,7 @@ _PARAMETERS = ("ParamSpec", "ParamSpecArgs", "ParamSpecKwargs", "TypeVarTuple")
 _NO_DEFAULT: Any = msgspec.NODEFAULT
 
 
-class Field(NamedTuple):
+class ClassField(NamedTuple):
     """One field of a class. `name` is its name in Python, and `key` its name in JSON."""
 
     name: str
@@ -130,7 +130,7 @@ def is_named_tuple(cls: Any) -> bool:
     return hasattr(cls, "_fields") and isinstance(cls, type) and issubclass(cls, tuple)
 
 
-def fields_of(annotation: Any) -> tuple[Field, ...]:
+def fields_of(annotation: Any) -> tuple[ClassField, ...]:
     """Return the fields of a class or of a generic class with its arguments.
 
     Raises `TypeError` if an annotation cannot be resolved or a field cannot be stored.
@@ -139,7 +139,9 @@ def fields_of(annotation: Any) -> tuple[Field, ...]:
     hints = _class_hints(annotation)
     if issubclass(cls, msgspec.Struct):
         return tuple(
-            Field(f.name, f.encode_name, hints[f.name], f.required, f.default, f.default_factory)
+            ClassField(
+                f.name, f.encode_name, hints[f.name], f.required, f.default, f.default_factory
+            )
             for f in msgspec.structs.fields(cls)
         )
     if is_attrs(cls):
@@ -151,10 +153,10 @@ def fields_of(annotation: Any) -> tuple[Field, ...]:
     if is_named_tuple(cls):
         defaults = cls._field_defaults
         return tuple(
-            Field(n, n, hints.get(n, Any), n not in defaults, defaults.get(n, _NO_DEFAULT))
+            ClassField(n, n, hints.get(n, Any), n not in defaults, defaults.get(n, _NO_DEFAULT))
             for n in cls._fields
         )
-    return tuple(Field(n, n, hint, _is_required(cls, n, hint)) for n, hint in hints.items())
+    return tuple(ClassField(n, n, hint, _is_required(cls, n, hint)) for n, hint in hints.items())
 
 
 def _is_required(cls: Any, key: str, hint: Any) -> bool:
@@ -166,24 +168,24 @@ def _is_required(cls: Any, key: str, hint: Any) -> bool:
     return get_origin(hint) is typing.Required
 
 
-def _dataclass_field(f: dataclasses.Field[Any], hints: dict[str, Any]) -> Field:
+def _dataclass_field(f: dataclasses.Field[Any], hints: dict[str, Any]) -> ClassField:
     default = _NO_DEFAULT if f.default is dataclasses.MISSING else f.default
     factory = _NO_DEFAULT if f.default_factory is dataclasses.MISSING else f.default_factory
     required = default is _NO_DEFAULT and factory is _NO_DEFAULT
-    return Field(f.name, f.name, hints.get(f.name, Any), required, default, factory)
+    return ClassField(f.name, f.name, hints.get(f.name, Any), required, default, factory)
 
 
-def _attrs_field(attribute: Any, hints: dict[str, Any]) -> Field:
+def _attrs_field(attribute: Any, hints: dict[str, Any]) -> ClassField:
     attr = sys.modules["attr"]
     name, default = attribute.name, attribute.default
     annotation = hints.get(name, Any)
     if default is attr.NOTHING:
-        return Field(name, name, annotation, required=True)
+        return ClassField(name, name, annotation, required=True)
     if isinstance(default, attr.Factory):
         if default.takes_self:
             raise TypeError(f"the default of {name!r} needs the instance (takes_self)")
-        return Field(name, name, annotation, required=False, factory=default.factory)
-    return Field(name, name, annotation, required=False, default=default)
+        return ClassField(name, name, annotation, required=False, factory=default.factory)
+    return ClassField(name, name, annotation, required=False, default=default)
 
 
 def _class_hints(annotation: Any) -> dict[str, Any]:

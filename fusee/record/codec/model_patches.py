@@ -33,7 +33,7 @@ from fusee.record.codec.extra_attributes import (
     is_recreated,
     read_attribute,
 )
-from fusee.record.codec.plan import SCALARS, Plan, Unfit, class_of, describe
+from fusee.record.codec.plan import SCALARS, Plan, PlanError, class_of, describe
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.codec.zones import zone_details
@@ -55,7 +55,7 @@ class Patcher:
     # ------------------------------------------------------------ writing
 
     def diff(self, original: Any, copy: Any) -> Patch:
-        """Return the patch that turns `copy` into `original`. Raises `Unfit` if there is none."""
+        """Return the patch that turns `copy` into `original`. Raises `PlanError`."""
         cls = class_of(original)
         if cls in SCALARS:
             return {} if type(copy) is cls and original == copy else {"value": original}
@@ -90,8 +90,8 @@ class Patcher:
             try:
                 if patch := self.diff(original, copy):
                     items[str(index)] = patch
-            except Unfit as unfit:
-                raise unfit.at(f"[{key!r:.80}]") from None
+            except PlanError as error:
+                raise error.at(f"[{key!r:.80}]") from None
         return _without_empty(items=items)
 
     def _diff_model(self, original: Any, copy: Any) -> Patch:
@@ -117,8 +117,8 @@ class Patcher:
             value = field_value(original, name)
             try:
                 patch = self.diff(value, _get(copy, name))
-            except Unfit as unfit:
-                patch = self._typed(class_of(copy), name, value, unfit)
+            except PlanError as error:
+                patch = self._typed(class_of(copy), name, value, error)
             if patch:
                 patches[name] = patch
         return patches
@@ -128,15 +128,15 @@ class Patcher:
     ) -> Patch:
         """Return `patch` with the attributes of `original` that are not fields."""
         patches: Patch = {}
-        refusals: dict[str, Unfit] = {}
+        refusals: dict[str, PlanError] = {}
         for name, value in private.items():
             try:
                 try:
                     patches[name] = _replacement(value)
-                except Unfit as unfit:
-                    patches[name] = self._typed(class_of(original), name, value, unfit)
-            except Unfit as unfit:
-                refusals[name] = unfit
+                except PlanError as error:
+                    patches[name] = self._typed(class_of(original), name, value, error)
+            except PlanError as error:
+                refusals[name] = error
         if refusals:
             self.apply(copy, _as_read(patch))  # The attributes may refer to the fields.
         for name, refusal in refusals.items():
@@ -145,14 +145,14 @@ class Patcher:
                 raise refusal
         return patch | _without_empty(private=patches)
 
-    def _typed(self, cls: type, name: str, value: Any, unfit: Unfit) -> Patch:
-        """Return a replacement by the field's annotation, or raise `unfit` for that field."""
-        if not unfit.is_final:
+    def _typed(self, cls: type, name: str, value: Any, error: PlanError) -> Patch:
+        """Return a replacement by the field's annotation, or raise `error` for that field."""
+        if not error.is_final:
             try:
                 return {"typed": self._plan_of(hints.attribute_hint(cls, name)).lower(value)}
-            except Unfit as refusal:
-                unfit = refusal if refusal.is_final else unfit
-        raise unfit.at(f".{name}") from None
+            except PlanError as refusal:
+                error = refusal if refusal.is_final else error
+        raise error.at(f".{name}") from None
 
     # ------------------------------------------------------------ reading
 
@@ -195,8 +195,8 @@ class Patcher:
             if "typed" in patch:
                 return self._plan_of(hints.attribute_hint(cls, name)).lift(patch["typed"])
             return self.apply(copy, patch)
-        except Unfit as unfit:
-            raise unfit.at(f".{name}") from None
+        except PlanError as error:
+            raise error.at(f".{name}") from None
 
     def _apply_private(self, cls: type, private: Patch, patches: Patch) -> None:
         for name, patch in patches.items():
@@ -204,8 +204,8 @@ class Patcher:
                 plan = self._plan_of(hints.attribute_hint(cls, name)) if "typed" in patch else ANY
                 (raw,) = patch.values()
                 private[name] = read_attribute(plan, raw, private.get(name, _MISSING))
-            except Unfit as unfit:
-                raise unfit.at(f".{name}") from None
+            except PlanError as error:
+                raise error.at(f".{name}") from None
 
     def _apply_items(self, copy: Any, patches: Patch) -> Any:
         cls = class_of(copy)
@@ -219,12 +219,12 @@ class Patcher:
 
 
 def field_value(instance: Any, name: str) -> Any:
-    """Return a field. An expired field of a database row is loaded. Raises `Unfit`."""
+    """Return a field. An expired field of a database row is loaded. Raises `PlanError`."""
     value = _get(instance, name)
     try:
         return getattr(instance, name) if value is _MISSING else value
     except Exception as exc:
-        raise Unfit(
+        raise PlanError(
             f"the field has no value ({type(exc).__name__}); set it, or refresh the row before "
             "its session closes"
         ).at(f".{name}") from exc
@@ -252,11 +252,11 @@ def _private(instance: Any) -> Patch:
 
 
 def _stored_fields(original: Any, copy: Any) -> list[str]:
-    """Return the fields that a patch may hold. Raises `Unfit` if any other would be lost."""
+    """Return the fields that a patch may hold. Raises `PlanError` if any other would be lost."""
     cls = class_of(original)
     for name in getattr(cls, "__sqlmodel_relationships__", ()):
         if original.__dict__.get(name):
-            raise Unfit(
+            raise PlanError(
                 "a row's loaded relationship is not stored; pass a model that has it as a field, "
                 f"or drop it with session.expire(row, [{name!r}])"
             ).at(f".{name}")
@@ -270,7 +270,7 @@ def _stored_fields(original: Any, copy: Any) -> list[str]:
             # A default factory may return another value when the model is read.
             or (field.default_factory is None and is_equal(value, _get(copy, name)))
         ):
-            raise Unfit(
+            raise PlanError(
                 "the field has exclude=True, so it is not stored and its value would be lost; "
                 "remove exclude, or pass the value separately"
             ).at(f".{name}")
@@ -282,14 +282,14 @@ def _replacement(value: Any) -> Patch:
         if isinstance(value, datetime):  # also a subclass, which `ANY` refuses
             return {"value": {KEY: ("datetime", SCALAR_PLANS[datetime].lower(value))}}
         return {"value": ANY.lower(value)}
-    except Unfit as unfit:
+    except PlanError as error:
         if hasattr(value, "get_secret_value"):
-            raise Unfit(
+            raise PlanError(
                 "a secret is not stored; pass its name, and look it up inside the step"
             ) from None
-        if unfit.path or unfit.is_final or isinstance(value, datetime):
+        if error.path or error.is_final or isinstance(value, datetime):
             raise
-        raise Unfit(
+        raise PlanError(
             f"this {describe(value)} would come back from pydantic's JSON as another value; "
             "annotate the field with its exact class, use fusee.register_type, or compute it in a "
             "cached_property"

@@ -20,14 +20,14 @@ import msgspec
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
 from fusee.record.codec.exact import split_details, with_details, writes_exactly
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
-from fusee.record.codec.plan import Misfit, Plan, Source, Unfit, describe, json_source
+from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
 from fusee.record.codec.tags import ANY
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Set
 
-    from fusee.record.codec.hints import Field
+    from fusee.record.codec.hints import ClassField
 
 _SEEN_MAX = 64
 _UNSET: Any = msgspec.NODEFAULT
@@ -53,7 +53,7 @@ class ObjectPlan(Plan):
         super().__init__(label, OBJECT)
         self.cls = cls
         self.hooked = any(hasattr(cls, hook) for hook in _HOOKS)
-        self.fields: tuple[Field, ...] = ()
+        self.fields: tuple[ClassField, ...] = ()
         self.plans: tuple[Plan, ...] = ()
         self.names: tuple[str, ...] = ()
         self.plains: tuple[frozenset[type], ...] = ()
@@ -65,7 +65,7 @@ class ObjectPlan(Plan):
         """Whether msgspec would omit a field: it skips attrs fields that start with "_"."""
         self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
 
-    def complete(self, fields: tuple[Field, ...], plans: tuple[Plan, ...]) -> None:
+    def complete(self, fields: tuple[ClassField, ...], plans: tuple[Plan, ...]) -> None:
         """Set the fields. This is not in the constructor, because a class may refer to itself."""
         self.fields = fields
         self.plans = plans
@@ -108,7 +108,7 @@ class ObjectPlan(Plan):
         try:
             values = self.get(value)
         except AttributeError as exc:
-            raise Unfit(f"a {self.label} lacks a field: {exc}") from None
+            raise PlanError(f"a {self.label} lacks a field: {exc}") from None
         types = tuple(map(type, values))
         lowered = value if types in self.seen else self._lower_new(value, values, types)
         if self.is_rewritten and lowered is value and writes_exactly():
@@ -124,13 +124,13 @@ class ObjectPlan(Plan):
         for name, item in extra_attributes(value, self.names).items():
             try:
                 stored[name] = ANY.lower(item)
-            except Unfit as unfit:
+            except PlanError as error:
                 if recreated is None:
                     recreated = dict(self.lift(msgspec.json.decode(write(lowered))).__dict__)
                 if not is_recreated(item, recreated.get(name, _UNSET), self.get(value)):
-                    raise Unfit(
+                    raise PlanError(
                         f"the attribute {name!r} of {self.label} is not a field and would not come "
-                        f"back as it is; make it a field or a cached_property ({unfit})"
+                        f"back as it is; make it a field or a cached_property ({error})"
                     ) from None
         return with_details(lowered, {"attributes": stored}) if stored else lowered
 
@@ -149,8 +149,8 @@ class ObjectPlan(Plan):
                 continue
             try:
                 lowered = plan.lower(item)
-            except Unfit as unfit:
-                raise unfit.at(f".{name}") from None
+            except PlanError as error:
+                raise error.at(f".{name}") from None
             if lowered is not item:
                 changed[name] = lowered
         return self._rewritten(value, values, changed) if changed else value
@@ -158,13 +158,13 @@ class ObjectPlan(Plan):
     def _rewritten(self, value: Any, values: tuple[Any, ...], changed: dict[str, Any]) -> Any:
         return dict(zip(self.names, values, strict=True)) | changed
 
-    def _wrong_class(self, value: Any) -> Misfit:
+    def _wrong_class(self, value: Any) -> TypeMismatch:
         if isinstance(value, self.cls):
-            return Misfit(
+            return TypeMismatch(
                 f"expected exactly {self.label}, got its subclass {describe(value)}; "
                 "annotate the subclass, a union of subclasses, or a TypeVar bound to the base"
             )
-        return self.misfit(value)
+        return self.mismatch(value)
 
     def lift(self, raw: Any) -> Any:
         instance = self._instantiate(self._lift_fields(raw))
@@ -195,7 +195,7 @@ class ObjectPlan(Plan):
 
     def _lift_fields(self, raw: Any) -> dict[str, Any]:
         members = as_object(raw, self.label)
-        if json_source.get() is Source.OPERATOR:
+        if json_source.get() is JsonSource.OPERATOR:
             self._check_keys(members.keys())
         out: dict[str, Any] = {}
         for field, plan in zip(self.fields, self.plans, strict=True):
@@ -203,16 +203,16 @@ class ObjectPlan(Plan):
             if item is not _UNSET:
                 try:
                     out[field.name] = plan.lift(item)
-                except Unfit as unfit:
-                    raise unfit.at(f".{field.name}") from None
+                except PlanError as error:
+                    raise error.at(f".{field.name}") from None
             elif field.required:
-                raise Unfit(f"{self.label} lacks the required field {field.key!r}")
+                raise PlanError(f"{self.label} lacks the required field {field.key!r}")
         return out
 
     def _check_keys(self, keys: Set[str]) -> None:
         if unknown := sorted(keys - self.keys):
             known = ", ".join(field.key for field in self.fields)
-            raise Unfit(f"{self.label} has no field {unknown[0]!r:.80} (its fields: {known})")
+            raise PlanError(f"{self.label} has no field {unknown[0]!r:.80} (its fields: {known})")
 
     def _build(self, values: dict[str, Any]) -> Any:
         # Like msgspec, skip the constructor: it is user code and may take other arguments.
@@ -267,11 +267,11 @@ class StructPlan(ObjectPlan):
             items = as_array(raw, self.label)
             if tag is not None:
                 if items[:1] != [tag]:
-                    raise Misfit(f"expected {self.label} with tag {tag!r}")
+                    raise TypeMismatch(f"expected {self.label} with tag {tag!r}")
                 items = items[1:]
             raw = dict(zip((f.key for f in self.fields), items, strict=False))
         elif tag is not None and as_object(raw, self.label).get(tag_field, tag) != tag:
-            raise Misfit(f"expected {self.label} with tag {tag!r}")
+            raise TypeMismatch(f"expected {self.label} with tag {tag!r}")
         return super()._lift_fields(raw)
 
     def _check_keys(self, keys: Set[str]) -> None:
@@ -309,14 +309,16 @@ class TypedDictPlan(ObjectPlan):
             if name in members:
                 try:
                     out[name] = plan.lower(members[name])
-                except Unfit as unfit:
-                    raise unfit.at(f"[{name!r}]") from None
+                except PlanError as error:
+                    raise error.at(f"[{name!r}]") from None
             # Below level 3, `NotRequired` in a quoted annotation has no effect.
             elif field.required or (name in self.cls.__required_keys__ and not writes_exactly()):
-                raise Misfit(f"{self.label} lacks the required key {name!r}")
+                raise TypeMismatch(f"{self.label} lacks the required key {name!r}")
         for key in members:
             if key not in out:
-                raise Misfit(f"{self.label} does not declare the key {key!r:.80}; it would be lost")
+                raise TypeMismatch(
+                    f"{self.label} does not declare the key {key!r:.80}; it would be lost"
+                )
         if list(out) != list(members) and writes_exactly():
             return {key: out[key] for key in members}
         return out

@@ -23,7 +23,7 @@ from fusee.record.codec import schema
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
-from fusee.record.codec.plan import Plan, Source, Unfit, json_source, reachable
+from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
@@ -78,11 +78,11 @@ class Codec:
         if not self._is_legacy:
             try:
                 schema.check_legacy(self.annotation)
-            except Unfit as unfit:
-                raise EncodeError(f"{self.where}: {unfit}") from unfit
+            except PlanError as error:
+                raise EncodeError(f"{self.where}: {error}") from error
             self._is_legacy = True
 
-    def decode_from(self, source: Source, data: bytes) -> Any:
+    def decode_from(self, source: JsonSource, data: bytes) -> Any:
         """Return the value of a payload, with the checks that apply to its source."""
         token = json_source.set(source)
         try:
@@ -114,8 +114,8 @@ def codec_for(annotation: Any, *, where: str, limit: int = PAYLOAD_BYTES_MAX) ->
 def _make_codec(annotation: Any, where: str, limit: int) -> Codec:
     try:
         plan = schema.plan_of(annotation)
-    except Unfit as unfit:
-        raise EncodeError(f"{where}: {unfit}") from unfit
+    except PlanError as error:
+        raise EncodeError(f"{where}: {error}") from error
     except RecursionError as exc:
         raise EncodeError(
             f"{where}: the annotation refers to itself through a type alias; use a class, or Any"
@@ -132,7 +132,7 @@ def forget_codecs() -> None:
     The simulator calls this because it imports the same modules again and again.
     """
     _cached_codec.cache_clear()
-    schema.forget_plans()
+    schema.clear_plan_cache()
 
 
 def register_classes(annotation: Any, *, where: str) -> None:
@@ -143,8 +143,8 @@ def register_classes(annotation: Any, *, where: str) -> None:
     """
     try:
         schema.register(annotation)
-    except Unfit as unfit:
-        raise EncodeError(f"{where}: {unfit}") from unfit
+    except PlanError as error:
+        raise EncodeError(f"{where}: {error}") from error
 
 
 def register_type(
@@ -240,7 +240,7 @@ def _tagged_reader(read: _Read, plan: Plan) -> _Read:
         if _OBJECT_MARK in data and not is_open and writes_exactly():
             # An object was written without annotation, as for a signal that is sent by its name.
             # A class would take the tag for an unknown field, and give every field its default.
-            with suppress(Unfit):
+            with suppress(PlanError):
                 data = write(plan.lower(ANY.lift(_read_plain(data))))
         if EXACT_MARK not in data:
             return read(data)
@@ -354,8 +354,8 @@ def _read_error_text(exc: BaseException, data: bytes | memoryview, plan: Plan) -
         # msgspec's error does not name the enum or the class. That of `lift` does.
         try:
             plan.lift(_read_plain(data or b"null"))
-        except Unfit as unfit:
-            text = str(unfit)
+        except PlanError as error:
+            text = str(error)
         except BaseException as raised:
             pass_on_exit(raised)
             text = text_of(exc)

@@ -24,7 +24,7 @@ SCALARS: frozenset[type] = frozenset((str, int, bool, type(None)))
 """The types that JSON holds unchanged."""
 
 
-class Source(Enum):
+class JsonSource(Enum):
     """Where the JSON that is being read comes from, which decides how strictly it is checked."""
 
     PAYLOAD = auto()
@@ -35,10 +35,10 @@ class Source(Enum):
     """A signal that its run has accepted before. Pydantic's constraints are not checked again."""
 
 
-json_source: ContextVar[Source] = ContextVar("fusee.json_source", default=Source.PAYLOAD)
+json_source: ContextVar[JsonSource] = ContextVar("fusee.json_source", default=JsonSource.PAYLOAD)
 
 
-class Unfit(Exception):
+class PlanError(Exception):
     """A value cannot be stored, or JSON does not match its annotation.
 
     Each enclosing plan adds its field or index to `path` while the exception propagates.
@@ -51,7 +51,7 @@ class Unfit(Exception):
         self.is_final = False
         """A nested model has tried every form, so the models around it need not try theirs."""
 
-    def at(self, step: str) -> Unfit:
+    def at(self, step: str) -> PlanError:
         """Add the enclosing field or index to the path, and return this exception."""
         self.path.append(step)
         return self
@@ -61,7 +61,7 @@ class Unfit(Exception):
         return f"{self.text} (at {where.lstrip('.')})" if where else self.text
 
 
-class Misfit(Unfit):
+class TypeMismatch(PlanError):
     """A value has a different type than its annotation."""
 
 
@@ -100,16 +100,16 @@ class Plan:
         raise NotImplementedError
 
     def lower(self, value: Any) -> Any:
-        """Check a value, and return the object for msgspec to write. Raises `Unfit`."""
+        """Check a value, and return the object for msgspec to write. Raises `PlanError`."""
         raise NotImplementedError
 
     def lift(self, raw: Any) -> Any:
-        """Return the value for `raw`, which is JSON decoded without types. Raises `Unfit`."""
+        """Return the value for `raw`, which is JSON decoded without types. Raises `PlanError`."""
         raise NotImplementedError
 
-    def misfit(self, value: Any) -> Misfit:
+    def mismatch(self, value: Any) -> TypeMismatch:
         """Return the error for a value of another type."""
-        return Misfit(f"expected {self.label}, got {describe(value)}")
+        return TypeMismatch(f"expected {self.label}, got {describe(value)}")
 
 
 def reachable(plan: Plan) -> list[Plan]:
@@ -150,7 +150,7 @@ _LIBRARY_FIXES = {
     "numpy:ndarray": "a numpy array; return .tolist(), or use fusee.register_type",
 }
 _CONTEXT = "fusee.sdk.context"
-CONTEXT_STAYS = "the workflow's ctx, which no step can use; hand over values"
+CONTEXT_REFUSAL = "the workflow's ctx, which no step can use; hand over values"
 _LOCKS = ("_thread", "threading", "_multiprocessing", "multiprocessing.synchronize")
 
 
@@ -165,7 +165,7 @@ def usual_fix(value: Any) -> str | None:
     cls = class_of(value)
     if cls.__module__ in _LOCKS:
         return f"a {cls.__name__}, which only means something in this process; leave it out"
-    return CONTEXT_STAYS if is_context(cls) else None
+    return CONTEXT_REFUSAL if is_context(cls) else None
 
 
 def is_context(cls: type) -> bool:

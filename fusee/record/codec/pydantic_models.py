@@ -28,7 +28,15 @@ from fusee.record.codec.exact import (
     writes_exactly,
 )
 from fusee.record.codec.model_patches import Patcher, field_value
-from fusee.record.codec.plan import Misfit, Plan, Source, Unfit, class_of, describe, json_source
+from fusee.record.codec.plan import (
+    JsonSource,
+    Plan,
+    PlanError,
+    TypeMismatch,
+    class_of,
+    describe,
+    json_source,
+)
 from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
 from fusee.record.codec.tags import ALL_KINDS, ANY
 from fusee.record.codec.validators import (
@@ -100,7 +108,7 @@ class PydanticPlan(Plan):
             if patch or EXACT_MARK in data:  # A user's data may look like a tag.
                 return with_details(msgspec.Raw(data), patch)
             return msgspec.Raw(data)
-        named = [failure for failure in failures if isinstance(failure, Unfit)]
+        named = [failure for failure in failures if isinstance(failure, PlanError)]
         refusal = named[0] if named else self._unreadable(failures[0])
         refusal.is_final = isinstance(self, ModelPlan)
         raise refusal from (None if named else failures[0])
@@ -111,10 +119,10 @@ class PydanticPlan(Plan):
         if patch is None and EXACT_MARK in data:  # written with another annotation
             data = write(plain_tree(plain))
         source = json_source.get()
-        if source is Source.OPERATOR:
+        if source is JsonSource.OPERATOR:
             self._check_keys(plain)
         form = patch.get("form", "json") if patch else "json"
-        reader = NO_CONSTRAINTS if source is Source.DELIVERED_SIGNAL else ""
+        reader = NO_CONSTRAINTS if source is JsonSource.DELIVERED_SIGNAL else ""
         readers = [patch.get("reader", reader) if patch else reader]
         if readers == [NO_VALIDATORS]:
             readers.append(NO_CONSTRAINTS)  # A newer class may convert old data in a validator.
@@ -126,10 +134,10 @@ class PydanticPlan(Plan):
                 failures.append(exc)
             else:
                 return self.patcher.apply(value, patch) if patch else value
-        raise Unfit(f"expected {self.label}: {failures[0]}") from failures[0]
+        raise PlanError(f"expected {self.label}: {failures[0]}") from failures[0]
 
     def _check_keys(self, plain: Any) -> None:
-        """Raise `Unfit` if pydantic would ignore a key of the JSON."""
+        """Raise `PlanError` if pydantic would ignore a key of the JSON."""
         try:
             if validator := self._variant(NO_UNKNOWN_FIELDS):
                 # Not `validate_json`, which overlooks a field's name where its alias is expected.
@@ -139,7 +147,7 @@ class PydanticPlan(Plan):
             for error in errors:
                 if error["type"] in ("extra_forbidden", "unexpected_keyword_argument"):
                     path = ".".join(map(str, error["loc"]))
-                    raise Unfit(
+                    raise PlanError(
                         f"{self.label} has no field {path!r:.200}; check its spelling or its alias"
                     ) from None
 
@@ -172,15 +180,15 @@ class PydanticPlan(Plan):
         python = ANY.lift(msgspec.json.decode(data))
         return validator.validate_python(python, strict=False, by_alias=False, by_name=True)
 
-    def _unreadable(self, exc: Exception) -> Unfit:
+    def _unreadable(self, exc: Exception) -> PlanError:
         fix = "; give the field a value and a type that agree, or use fusee.register_type"
-        return Unfit(
+        return PlanError(
             f"{self.label} does not survive its own JSON: {exc}{fix if writes_exactly() else ''}"
         )
 
 
 class AdapterPlan(PydanticPlan):
-    """An annotation that only pydantic understands, such as `HttpUrl`. Raises `Unfit`."""
+    """An annotation that only pydantic understands, such as `HttpUrl`. Raises `PlanError`."""
 
     __slots__ = ("adapter",)
 
@@ -188,7 +196,7 @@ class AdapterPlan(PydanticPlan):
         try:
             self.adapter = import_module("pydantic").TypeAdapter(annotation)
         except Exception as exc:
-            raise Unfit(f"{label} cannot be stored: {exc}") from exc
+            raise PlanError(f"{label} cannot be stored: {exc}") from exc
         try:
             kinds = frozenset(
                 (_SCHEMA_KINDS[self.adapter.json_schema(mode="serialization")["type"]],)
@@ -261,8 +269,10 @@ class ModelPlan(PydanticPlan):
     def lower(self, value: Any) -> Any:
         if type(value) is not self.cls and not self.accepts(value):
             if isinstance(value, self.cls):
-                raise Misfit(f"expected exactly {self.label}, got its subclass {describe(value)}")
-            raise self.misfit(value)
+                raise TypeMismatch(
+                    f"expected exactly {self.label}, got its subclass {describe(value)}"
+                )
+            raise self.mismatch(value)
         if not writes_exactly():
             return self._lower_without_patch(value)
         if self.is_row:
@@ -281,14 +291,14 @@ class ModelPlan(PydanticPlan):
         try:
             data = self._write(value, "json")
             again = self._read(data, "json")
-        except Unfit:
+        except PlanError:
             raise
         except Exception as exc:
             raise self._unreadable(exc) from exc
         if value.__dict__ != again.__dict__:
             self._compare_fields(value, again)
         if getattr(value, "__pydantic_extra__", None) != getattr(again, "__pydantic_extra__", None):
-            raise Unfit(f"the extra fields of {self.label} would come back changed")
+            raise PlanError(f"the extra fields of {self.label} would come back changed")
         return with_details(data, {}) if EXACT_MARK in data else msgspec.Raw(data)
 
     def _compare_fields(self, value: Any, again: Any) -> None:
@@ -299,17 +309,17 @@ class ModelPlan(PydanticPlan):
             # In the repeated hour of a zone, equal instants of two zones compare unequal.
             if isinstance(old, datetime) and old.timestamp() == new.timestamp():
                 continue
-            raise Unfit(f"it would come back with another value from {self.label}'s JSON").at(
+            raise PlanError(f"it would come back with another value from {self.label}'s JSON").at(
                 f".{name}"
             )
 
 
 def read_model(cls: Any, raw: Any) -> Any:
-    """Return the model that JSON without `exact` tags stands for. Raises `Unfit`."""
+    """Return the model that JSON without `exact` tags stands for. Raises `PlanError`."""
     try:
         return cls.__pydantic_validator__.validate_json(write(raw))
     except Exception as exc:
-        raise Unfit(f"expected {cls.__qualname__}: {exc}") from exc
+        raise PlanError(f"expected {cls.__qualname__}: {exc}") from exc
 
 
 def _simplify(value: Any) -> Any:
@@ -342,10 +352,10 @@ def _settle(value: Any, written: Any) -> Any:
     cls = class_of(value)
     if issubclass(cls, float):
         if not math.isfinite(value) and not isinstance(written, str):
-            raise Unfit(NOT_FINITE)
+            raise PlanError(NOT_FINITE)
     elif issubclass(cls, datetime):
         if value.utcoffset() is None:
-            raise Unfit(NAIVE)
+            raise PlanError(NAIVE)
     elif isinstance(written, list) and issubclass(cls, (list, tuple, set, frozenset)):
         items = _settle_items(range(len(value)), value, cast("list[Any]", written))
         if issubclass(cls, (set, frozenset)):
@@ -363,6 +373,6 @@ def _settle_items(keys: Iterable[Any], values: Iterable[Any], written: Iterable[
     for key, value, item in zip(keys, values, written, strict=False):
         try:
             items.append(_settle(value, item))
-        except Unfit as unfit:
-            raise unfit.at(f"[{key}]" if type(key) is int else f".{key:.80}") from None
+        except PlanError as error:
+            raise error.at(f"[{key}]" if type(key) is int else f".{key:.80}") from None
     return items

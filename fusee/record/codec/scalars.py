@@ -27,7 +27,15 @@ import msgspec
 
 from fusee.record.codec.converters import SAFE_STRINGS, from_numpy, restore_safe_string
 from fusee.record.codec.exact import split_details, with_details, writes_exactly
-from fusee.record.codec.plan import NOTHING, Misfit, Plan, Unfit, class_name, class_of, describe
+from fusee.record.codec.plan import (
+    NOTHING,
+    Plan,
+    PlanError,
+    TypeMismatch,
+    class_name,
+    class_of,
+    describe,
+)
 from fusee.record.codec.zones import restore_zone, zone_details
 
 if TYPE_CHECKING:
@@ -68,7 +76,7 @@ def check_no_attributes(value: Any, label: str) -> None:
     """Refuse an instance of a builtin's subclass whose attributes the builtin would lose."""
     names = [name for name in getattr(value, "__dict__", ()) if not name.startswith("_")]
     if names and not isinstance(value, Enum) and writes_exactly():
-        raise Unfit(
+        raise PlanError(
             f"a {describe(value)} would come back as a plain {label}, without its attribute "
             f"{names[0]!r}; convert it first, or annotate its class and use fusee.register_type"
         )
@@ -92,10 +100,10 @@ class Scalar(Plan):
             return value
         value = as_builtin(value)
         if not self.accepts(value):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         plain = self.to_plain(value)
         if plain != value:
-            raise Unfit(f"a {type(value).__qualname__} would come back as another {self.label}")
+            raise PlanError(f"a {type(value).__qualname__} would come back as another {self.label}")
         check_no_attributes(value, self.label)
         name = class_name(class_of(value))
         if name in SAFE_STRINGS and writes_exactly():
@@ -109,7 +117,7 @@ class Scalar(Plan):
         try:
             value: Any = msgspec.convert(plain, cast("Any", self.base))
         except msgspec.ValidationError as exc:
-            raise Unfit(f"expected {self.label}, got {kind_of(raw)}: {exc}") from None
+            raise PlanError(f"expected {self.label}, got {kind_of(raw)}: {exc}") from None
         if not details:
             return value
         if self.base is datetime:
@@ -157,16 +165,16 @@ class FloatScalar(Scalar):
         if type(value) is not float:
             value = as_builtin(value)
             if not self.accepts(value):
-                raise self.misfit(value)
+                raise self.mismatch(value)
             check_no_attributes(value, self.label)
         number = exact_float(value)
         if not math.isfinite(number):
-            raise Unfit(NOT_FINITE)
+            raise PlanError(NOT_FINITE)
         return number
 
 
 def exact_float(value: float) -> float:
-    """Return the float that equals `value`. Raises `Unfit` if none does."""
+    """Return the float that equals `value`. Raises `PlanError` if none does."""
     if type(value) is float:
         return value
     try:
@@ -174,7 +182,7 @@ def exact_float(value: float) -> float:
     except OverflowError:
         number = math.nan
     if number != value and value == value:  # noqa: PLR0124 - NaN is refused by the caller
-        raise Unfit("the int is not exactly a float; annotate it as int")
+        raise PlanError("the int is not exactly a float; annotate it as int")
     return number
 
 
@@ -201,10 +209,10 @@ class DateTimeScalar(Scalar):
 
     def lower(self, value: Any) -> Any:
         if not isinstance(value, datetime):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         offset = value.utcoffset()
         if offset is None:
-            raise Unfit(NAIVE)
+            raise PlanError(NAIVE)
         if type(value) is not datetime:
             check_no_attributes(value, self.label)
             value = self._plain(value)
@@ -216,7 +224,7 @@ class DateTimeScalar(Scalar):
             try:
                 value = value.astimezone(UTC)
             except OverflowError:
-                raise Unfit("the datetime has no UTC form in years 1 to 9999") from None
+                raise PlanError("the datetime has no UTC form in years 1 to 9999") from None
         return with_details(value, details) if details else value
 
     @staticmethod
@@ -233,7 +241,7 @@ class DateTimeScalar(Scalar):
             ),
         )
         if plain != value:
-            raise Unfit(f"a {type(value).__qualname__} holds more than a datetime can")
+            raise PlanError(f"a {type(value).__qualname__} holds more than a datetime can")
         return plain
 
 
@@ -248,11 +256,11 @@ class TimeScalar(Scalar):
 
     def lower(self, value: Any) -> Any:
         if type(value) is not time:
-            raise self.misfit(value)
+            raise self.mismatch(value)
         if value.tzinfo is not None:
             offset = value.utcoffset()
             if offset is None or offset.seconds % 60 or offset.microseconds:
-                raise Unfit(
+                raise PlanError(
                     "the zone of a time is lost without its date; "
                     "store the zone's name beside a naive time"
                 )
@@ -277,11 +285,13 @@ class TextForm(Plan):
 
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         if type(value) in self.plain:
             return value
         if self.base(str(value)) != value and writes_exactly():
-            raise Unfit(f"a {describe(value)} would come back as another path; annotate its class")
+            raise PlanError(
+                f"a {describe(value)} would come back as another path; annotate its class"
+            )
         return str(value)
 
     def lift(self, raw: Any) -> Any:
@@ -289,13 +299,13 @@ class TextForm(Plan):
 
 
 def read_text_form(base: Any, raw: Any) -> Any:
-    """Return the path or address that `raw` names. Raises `Unfit`."""
+    """Return the path or address that `raw` names. Raises `PlanError`."""
     if type(raw) is not str:
-        raise Unfit(f"expected {base.__name__} as text, got {kind_of(raw)}")
+        raise PlanError(f"expected {base.__name__} as text, got {kind_of(raw)}")
     try:
         return base(raw)
     except ValueError as exc:
-        raise Unfit(f"{raw[:80]!r} is not a {base.__name__}: {exc}") from None
+        raise PlanError(f"{raw[:80]!r} is not a {base.__name__}: {exc}") from None
 
 
 class Choice(Plan):
@@ -308,9 +318,9 @@ class Choice(Plan):
         self.values = values
         self.written = tuple(v.value if isinstance(v, Enum) else v for v in values)
         if not all(type(value) in (str, int, bool, type(None)) for value in self.written):
-            raise Unfit(f"{label} may hold only str, int, bool, None and enum members of those")
+            raise PlanError(f"{label} may hold only str, int, bool, None and enum members of those")
         if len({*map(write, self.written)}) < len(values):
-            raise Unfit(f"{label} is ambiguous: two of its values look alike in JSON")
+            raise PlanError(f"{label} is ambiguous: two of its values look alike in JSON")
         is_native = not any(isinstance(value, Enum) for value in values)
         super().__init__(label, frozenset(map(kind_of, self.written)), native=is_native)
 
@@ -321,14 +331,14 @@ class Choice(Plan):
         if self.accepts(value):
             return value
         if type(value) in (str, int, bool):
-            raise Unfit(f"expected {self.label}, got {value!r:.80}")
-        raise self.misfit(value)
+            raise PlanError(f"expected {self.label}, got {value!r:.80}")
+        raise self.mismatch(value)
 
     def lift(self, raw: Any) -> Any:
         for value, written in zip(self.values, self.written, strict=True):
             if type(raw) is type(written) and raw == written:
                 return value
-        raise Unfit(f"expected {self.label}, got {raw!r:.80}")
+        raise PlanError(f"expected {self.label}, got {raw!r:.80}")
 
 
 class EnumScalar(Plan):
@@ -346,16 +356,16 @@ class EnumScalar(Plan):
 
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         return value
 
     def lift(self, raw: Any) -> Any:
         if kind_of(raw) not in self.kinds:
-            raise Unfit(f"{raw!r:.80} is not a value of enum {self.label}")
+            raise PlanError(f"{raw!r:.80} is not a value of enum {self.label}")
         try:
             return self.base(raw)
         except ValueError:
-            raise Unfit(f"{raw!r:.80} is not a value of enum {self.label}") from None
+            raise PlanError(f"{raw!r:.80} is not a value of enum {self.label}") from None
 
 
 _KINDS: dict[type, str] = {
@@ -375,18 +385,18 @@ def kind_of(raw: Any) -> str:
 
 
 def as_array(raw: Any, label: str) -> list[Any]:
-    """Return `raw` as a JSON array. Raises `Misfit` if it is not one."""
+    """Return `raw` as a JSON array. Raises `TypeMismatch` if it is not one."""
     raw = split_details(raw)[0]
     if type(raw) is not list:
-        raise Misfit(f"expected {label}, got {kind_of(raw)}")
+        raise TypeMismatch(f"expected {label}, got {kind_of(raw)}")
     return cast("list[Any]", raw)
 
 
 def as_object(raw: Any, label: str) -> dict[str, Any]:
-    """Return `raw` as a JSON object. Raises `Misfit` if it is not one."""
+    """Return `raw` as a JSON object. Raises `TypeMismatch` if it is not one."""
     raw = split_details(raw)[0]
     if type(raw) is not dict:
-        raise Misfit(f"expected {label}, got {kind_of(raw)}")
+        raise TypeMismatch(f"expected {label}, got {kind_of(raw)}")
     return cast("dict[str, Any]", raw)
 
 

@@ -27,10 +27,10 @@ from fusee.record.codec.converters import Converter, converter_for, plain_class
 from fusee.record.codec.model_patches import Patcher
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import (
-    CONTEXT_STAYS,
+    CONTEXT_REFUSAL,
     NOTHING,
     Plan,
-    Unfit,
+    PlanError,
     class_of,
     is_context,
     reachable,
@@ -48,7 +48,7 @@ from fusee.record.codec.scalars import (
     write,
 )
 from fusee.record.codec.subclasses import SubclassPlan
-from fusee.record.codec.tags import ANY, AnyPlan, know
+from fusee.record.codec.tags import ANY, AnyPlan, register_class
 
 _LISTS = {
     list: (list,),
@@ -93,7 +93,7 @@ _PLANS_MAX = 4096
 
 
 def plan_of(annotation: Any) -> Plan:
-    """Return the plan of an annotation. Raises `Unfit` if it cannot be stored."""
+    """Return the plan of an annotation. Raises `PlanError` if it cannot be stored."""
     try:
         known = _plans.get(annotation)
     except TypeError:  # unhashable metadata in Annotated
@@ -108,13 +108,13 @@ def plan_of(annotation: Any) -> Plan:
 _PATCHER = Patcher(plan_of)
 
 
-def forget_plans() -> None:
+def clear_plan_cache() -> None:
     """Clear the cache of plans. Existing codecs keep theirs."""
     _plans.clear()
 
 
 def check_legacy(annotation: Any) -> None:
-    """Raise `Unfit` if format levels 1 and 2 refuse the annotation."""
+    """Raise `PlanError` if format levels 1 and 2 refuse the annotation."""
     _build_checked(annotation, _BuildState(is_legacy=True))
 
 
@@ -123,7 +123,7 @@ def register(annotation: Any) -> None:
     for plan in reachable(plan_of(annotation)):
         cls = plan.base if isinstance(plan, (EnumScalar, TuplePlan)) else getattr(plan, "cls", None)
         if cls is not None and cls is not tuple and not isinstance(plan, TypedDictPlan):
-            know(cls, plan_of(cls))
+            register_class(cls, plan_of(cls))
 
 
 def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
@@ -144,8 +144,8 @@ def _read_custom(cls: Any, raw: Any) -> Any:
         return raw
     try:
         return read_model(cls, raw) if hints.is_pydantic(cls) else read_text_form(cls, raw)
-    except Unfit as unfit:
-        raise ValueError(unfit.text) from None
+    except PlanError as error:
+        raise ValueError(error.text) from None
 
 
 # ---------------------------------------------------------------- building
@@ -164,7 +164,7 @@ class _BuildState:
     def require_level_3(self, annotation: Any) -> None:
         """Mark an annotation that format levels 1 and 2 refuse."""
         if self.is_legacy:
-            raise Unfit(f"{hints.label(annotation)} {NOT_IN_LEGACY_RUNS}")
+            raise PlanError(f"{hints.label(annotation)} {NOT_IN_LEGACY_RUNS}")
 
 
 def _build_checked(annotation: Any, state: _BuildState) -> Plan:
@@ -192,7 +192,7 @@ def _build(annotation: Any, state: _BuildState) -> Plan:
     if any(map(hints.is_for_pydantic, metadata)):
         try:
             plan = _build_checked(inner, state)
-        except Unfit:  # Its discriminator or its serializer may tell pydantic how.
+        except PlanError:  # Its discriminator or its serializer may tell pydantic how.
             state.require_level_3(inner)
             return AdapterPlan(hints.label(inner), annotation, _PATCHER)
     else:
@@ -222,7 +222,7 @@ def _build_variable(variable: Any, state: _BuildState) -> Plan:
     bound = (variable.__bound__ or Any) if state.is_legacy else hints.bound_of(variable)
     try:
         plan = _build(bound, state)
-    except Unfit:
+    except PlanError:
         if state.is_legacy or not isinstance(bound, type):
             raise
         plan = _UNTYPED  # a protocol or an abstract class
@@ -253,8 +253,10 @@ def _build_type(annotation: Any, state: _BuildState) -> Plan:
             annotation, origin, state
         )
     if isinstance(annotation, (str, typing.ForwardRef)):
-        raise Unfit(f"the name {hints.label(annotation)!r} stands for no type here; pass the type")
-    raise Unfit(f"{hints.label(annotation)} is not a type that can be stored")
+        raise PlanError(
+            f"the name {hints.label(annotation)!r} stands for no type here; pass the type"
+        )
+    raise PlanError(f"{hints.label(annotation)} is not a type that can be stored")
 
 
 def _build_container(
@@ -291,7 +293,7 @@ def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
     one_kind = len(plan.kinds - {"int"}) <= 1 and not plan.kinds & {"null", "bool"}
     is_key = isinstance(plan, (Scalar, EnumScalar, Choice)) and plan.native
     if not (one_kind and is_key):
-        raise Unfit(f"{label}: a {plan.label} cannot be a key in JSON; use a list of pairs")
+        raise PlanError(f"{label}: a {plan.label} cannot be a key in JSON; use a list of pairs")
     return DictPlan(label, plan, key, value)
 
 
@@ -340,7 +342,7 @@ def _build_model(label: str, cls: Any, state: _BuildState) -> Plan:
     state.open[cls] = _UNTYPED
     try:
         kinds = _build_checked(cls.model_fields["root"].annotation, state).kinds
-    except Unfit:  # Only pydantic can store it.
+    except PlanError:  # Only pydantic can store it.
         kinds = ANY.kinds
     finally:
         del state.open[cls]
@@ -351,13 +353,13 @@ def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, state: _BuildState)
     try:
         fields = hints.fields_of(annotation)
     except TypeError as exc:
-        raise Unfit(str(exc)) from exc
+        raise PlanError(str(exc)) from exc
     plans: list[Plan] = []
     for field in fields:
         try:
             plans.append(_build(field.annotation, state))
-        except Unfit as unfit:
-            raise unfit.at(f".{field.name}") from None
+        except PlanError as error:
+            raise error.at(f".{field.name}") from None
     if isinstance(plan, ObjectPlan):
         plan.complete(fields, tuple(plans))
     else:
@@ -366,14 +368,14 @@ def _complete(plan: ObjectPlan | TuplePlan, annotation: Any, state: _BuildState)
         plan.defaults = tuple(f.default for f in fields if not f.required)
 
 
-def _unsupported(label: str, origin: type[Any]) -> Unfit:
+def _unsupported(label: str, origin: type[Any]) -> PlanError:
     if origin in _INSTEAD:
-        return Unfit(f"{label} cannot be stored; annotate {_INSTEAD[origin]}")
+        return PlanError(f"{label} cannot be stored; annotate {_INSTEAD[origin]}")
     if issubclass(origin, BaseException):
-        return Unfit(f"{label} is an exception; raise it instead of returning it")
+        return PlanError(f"{label} is an exception; raise it instead of returning it")
     if is_context(origin):
-        return Unfit(f"it is {CONTEXT_STAYS}")
-    return Unfit(
+        return PlanError(f"it is {CONTEXT_REFUSAL}")
+    return PlanError(
         f"{label} cannot be stored; use a dataclass, a msgspec Struct, a pydantic model "
         "or plain data, or tell Fusee how to store it with fusee.register_type"
     )
@@ -402,9 +404,9 @@ def _check_union(union: UnionPlan, *, is_legacy: bool) -> None:
         if _differ_in_shape(one, other):
             continue
         if is_legacy:
-            raise Unfit(f"{union.label} {NOT_IN_LEGACY_RUNS}")
+            raise PlanError(f"{union.label} {NOT_IN_LEGACY_RUNS}")
         if not _differ_in_literals(one, other):
-            raise Unfit(
+            raise PlanError(
                 f"{union.label} is ambiguous: {one.label} and {other.label} look alike in JSON; "
                 "use classes that have a Literal field with different values"
             )
@@ -447,7 +449,7 @@ def _reads_alike(choice: Choice, other: Plan) -> bool:
     for value, written in zip(choice.values, choice.written, strict=True):
         try:
             read = other.lift(written)
-        except Unfit:
+        except PlanError:
             continue
         if type(read) is not type(value) or read != value:
             return False
@@ -460,7 +462,7 @@ def _reads_alike(choice: Choice, other: Plan) -> bool:
 def _build_enum(label: str, cls: type[Enum]) -> Plan:
     kinds = {class_of(member.value) for member in cls}
     if not kinds:
-        raise Unfit(f"enum {label} has no members")
+        raise PlanError(f"enum {label} has no members")
     if kinds in ({str}, {int}):
         return EnumScalar(cls)
     return MixedEnum(label, cls)
@@ -478,15 +480,15 @@ class MixedEnum(EnumScalar):
         for member in base:
             try:
                 lowered = self.lower(member)
-            except Unfit as unfit:
-                raise Unfit(f"enum {label} cannot be stored: {unfit}") from None
+            except PlanError as error:
+                raise PlanError(f"enum {label} cannot be stored: {error}") from None
             kinds.add(kind_of(lowered))
             self.by_value[write(lowered)] = member
         Plan.__init__(self, label, frozenset(kinds), native=False)
 
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
-            raise self.misfit(value)
+            raise self.mismatch(value)
         # The JSON only identifies the member, so it is the same at every format level.
         return call_at_level(INITIAL_LEVEL, ANY.lower, value.value)
 
@@ -494,4 +496,4 @@ class MixedEnum(EnumScalar):
         try:
             return self.by_value[write(raw)]
         except KeyError:
-            raise Unfit(f"{raw!r:.80} is not a value of enum {self.label}") from None
+            raise PlanError(f"{raw!r:.80} is not a value of enum {self.label}") from None

@@ -33,7 +33,7 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
-from fusee.record.codec.plan import Misfit, Source, Unfit, class_of
+from fusee.record.codec.plan import JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY
 
@@ -218,7 +218,7 @@ class CallSignature:
             call = self.decode_call(data)
             for param in self._params:
                 if param.key in given:  # Refuses misspelled fields, which `decode_call` ignores.
-                    param.codec.decode_from(Source.OPERATOR, bytes(given[param.key]))
+                    param.codec.decode_from(JsonSource.OPERATOR, bytes(given[param.key]))
             return self.check(*call)
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
@@ -376,10 +376,10 @@ class CallSignature:
                 raise EncodeError(param.refusal)
             try:
                 lowered[param.key] = param.codec.plan.lower(value)
-            except Misfit as misfit:
-                raise self._mismatch(f"{param.codec.where}: {misfit}") from misfit
-            except Unfit as unfit:
-                raise EncodeError(f"{param.codec.where}: {unfit}") from unfit
+            except TypeMismatch as error:
+                raise self._mismatch(f"{param.codec.where}: {error}") from error
+            except PlanError as error:
+                raise EncodeError(f"{param.codec.where}: {error}") from error
             except BaseException as exc:
                 pass_on_exit(exc)
                 raise encode_error(exc, param.codec.where) from exc
@@ -481,7 +481,7 @@ class DecoratedSignature(CallSignature):
             yield [(param, values) for param, values in untyped if values]
 
     def _shifted(self, skip: int, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed | None:
-        """Match a call as if the decorator supplied the first `skip` arguments; None if unfit."""
+        """Match a call as if a decorator supplied its first `skip` arguments, or return None."""
         placed: _Placed = list(zip(self._positional[skip:], args, strict=False))
         if any(param.name in kwargs for param, _ in placed):
             return None

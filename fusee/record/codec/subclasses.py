@@ -10,7 +10,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from fusee.record.codec.exact import split_details, with_details
-from fusee.record.codec.plan import Plan, Unfit, class_name, class_of
+from fusee.record.codec.plan import Plan, PlanError, class_name, class_of
 from fusee.record.main_module import find_recorded
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ class SubclassPlan(Plan):
             return self.base_plan.lower(value)
         name = class_name(cls)
         if self._subclass(name) is not cls:
-            raise Unfit(
+            raise PlanError(
                 f"the subclass {cls.__qualname__} cannot be found by its name; define it at the "
                 "top level of its module"
             )
@@ -53,7 +53,7 @@ class SubclassPlan(Plan):
             return self.base_plan.lift(raw)
         cls = find_recorded(str(name), self._subclass)
         if cls is None:
-            raise Unfit(f"the subclass {name!r:.80} is not known; import its module at startup")
+            raise PlanError(f"the subclass {name!r:.80} is not known; import its module at startup")
         return self.plan_of(cls).lift(raw)
 
     def _subclass(self, name: str) -> type | None:

@@ -22,7 +22,15 @@ from uuid import UUID
 
 from fusee.record.codec.converters import SAFE_STRINGS
 from fusee.record.codec.exact import KEY, split_details, writes_exactly
-from fusee.record.codec.plan import SCALARS, Plan, Unfit, class_name, class_of, describe, usual_fix
+from fusee.record.codec.plan import (
+    SCALARS,
+    Plan,
+    PlanError,
+    class_name,
+    class_of,
+    describe,
+    usual_fix,
+)
 from fusee.record.codec.scalars import (
     IP_CLASSES,
     NOT_FINITE,
@@ -36,7 +44,7 @@ from fusee.record.main_module import find_recorded
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["ALL_KINDS", "ANY", "KEY", "AnyPlan", "know"]
+__all__ = ["ALL_KINDS", "ANY", "KEY", "AnyPlan", "register_class"]
 
 ALL_KINDS: frozenset[str] = frozenset(("null", "bool", "int", "float", "str", "array", "object"))
 _SCALAR_NAMES: dict[type, str] = {
@@ -58,7 +66,7 @@ _ARRAY_NAMES: dict[type, str] = {tuple: "tuple", set: "set", frozenset: "frozens
 _known: dict[str, Plan] = {}
 
 
-def know(cls: type, plan: Plan) -> None:
+def register_class(cls: type, plan: Plan) -> None:
     """Allow instances of `cls` in values without annotation."""
     _known[class_name(cls)] = plan
 
@@ -81,7 +89,7 @@ class AnyPlan(Plan):
             return value
         if cls is float:
             if not math.isfinite(value):
-                raise Unfit(NOT_FINITE)
+                raise PlanError(NOT_FINITE)
             return value
         if cls is dict:
             return self._lower_dict(value)
@@ -104,14 +112,14 @@ class AnyPlan(Plan):
         try:
             for item in value:
                 out.append(self.lower(item))  # noqa: PERF401 - the length names the item
-        except Unfit as unfit:
-            raise unfit.at(f"[{len(out)}]") from None
+        except PlanError as error:
+            raise error.at(f"[{len(out)}]") from None
         return out
 
     def _lower_dict(self, value: dict[Any, Any]) -> dict[str, Any]:
         if value and {*map(type, value)} != {str}:
             key = next(key for key in value if type(key) is not str)
-            raise Unfit(
+            raise PlanError(
                 f"the key {key!r:.80} is not a str; annotate the keys' type, "
                 f"for example dict[{type(key).__name__}, ...], or convert the keys"
             )
@@ -120,8 +128,8 @@ class AnyPlan(Plan):
             for key, item in value.items():
                 try:
                     out[key] = self.lower(item)
-                except Unfit as unfit:
-                    raise unfit.at(f"[{key!r:.80}]") from None
+                except PlanError as error:
+                    raise error.at(f"[{key!r:.80}]") from None
             value = out
         return {KEY: ("dict", value)} if KEY in value else value
 
@@ -134,7 +142,7 @@ class AnyPlan(Plan):
             if name in SAFE_STRINGS and writes_exactly():
                 return SCALAR_PLANS[str].lower(value)
             fix = usual_fix(value)
-            raise Unfit(
+            raise PlanError(
                 f"it is {fix}"
                 if fix
                 else f"it is a {describe(value)}, which cannot be read back without an "
@@ -162,7 +170,7 @@ class AnyPlan(Plan):
             return SCALAR_PLANS[str].lift(members) if "text" in details else self._lift_plain(plain)
         tag = as_array(members[KEY], "a tag")
         if len(members) != 1 or len(tag) < 2 or type(tag[0]) is not str:
-            raise Unfit(f"an object with the key {KEY!r} is not a tag")
+            raise PlanError(f"an object with the key {KEY!r} is not a tag")
         name, body = tag[0], tag[1]
         if name == "object" and len(tag) == 3:
             return self._lift_class(body, tag[2])
@@ -174,8 +182,8 @@ class AnyPlan(Plan):
             try:
                 return _ARRAYS_BY_NAME[name](self._lift_items(as_array(body, f"a {name}")))
             except TypeError as exc:
-                raise Unfit(f"a {name} cannot hold these items: {exc}") from None
-        raise Unfit(f"the tag {name!r:.80} is not known; a newer version may have written it")
+                raise PlanError(f"a {name} cannot hold these items: {exc}") from None
+        raise PlanError(f"the tag {name!r:.80} is not known; a newer version may have written it")
 
     def _lift_plain(self, plain: Any) -> Any:
         is_object = class_of(plain) is dict
@@ -184,7 +192,7 @@ class AnyPlan(Plan):
     def _lift_class(self, name: Any, body: Any) -> Any:
         plan = find_recorded(name, _known.get) if type(name) is str else None
         if plan is None:
-            raise Unfit(
+            raise PlanError(
                 f"the class {name!r:.80} is not in any annotation of a registered workflow or "
                 "message; annotate the value, or register what uses the class"
             )

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo
 
-from fusee.record.codec.plan import Unfit, describe
+from fusee.record.codec.plan import PlanError, describe
 
 if TYPE_CHECKING:
     from fusee.record.codec.exact import Details
@@ -16,7 +16,7 @@ _MICROSECOND = timedelta(microseconds=1)
 
 
 def zone_details(moment: datetime) -> Details:
-    """Return the details of a datetime. Raises `Unfit` if its zone cannot be stored."""
+    """Return the details of a datetime. Raises `PlanError` if its zone cannot be stored."""
     zone, offset = moment.tzinfo, moment.utcoffset()
     details: Details = {"fold": 1} if moment.fold else {}
     if zone is None or offset is None:
@@ -30,7 +30,7 @@ def zone_details(moment: datetime) -> Details:
             details["name"] = moment.tzname()
     # botocore returns dateutil's tzlocal. It stands for an offset, as `.astimezone()` gives one.
     elif zone.utcoffset(None) is None and type(zone).__name__ != "tzlocal":
-        raise Unfit(
+        raise PlanError(
             f"the time zone, a {describe(zone)}, cannot be stored; convert the datetime with "
             ".astimezone(ZoneInfo('Europe/Berlin')) or .astimezone(UTC)"
         )
@@ -50,7 +50,7 @@ def restore_zone(moment: datetime, details: Details) -> datetime:
     try:
         zone = ZoneInfo(details["zone"])
     except (KeyError, ValueError, OSError):
-        raise Unfit(
+        raise PlanError(
             f"the time zone {details['zone']!r:.80} is not known on this machine; install tzdata"
         ) from None
     # If the zone's rules have changed since the write, the instant is kept, not the wall time.

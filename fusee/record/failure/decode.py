@@ -36,7 +36,7 @@ from fusee.record.failure.recorded import (
     FAILURE_TAG,
     TEXT_MARK,
     TRACEBACK_MARK,
-    Recorded,
+    ExceptionRecord,
     cut,
     find_exactly,
     find_object,
@@ -52,7 +52,7 @@ from fusee.record.main_module import exact_names, find_recorded
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_read = msgspec.json.Decoder(Recorded).decode
+_read = msgspec.json.Decoder(ExceptionRecord).decode
 
 
 def decode_failure(data: bytes | memoryview) -> Exception:
@@ -76,7 +76,7 @@ def decode_failure(data: bytes | memoryview) -> Exception:
 class _ExactRebuilder:
     """Rebuilds `EXACT_VERSION`. Each exception is created first and filled later, for cycles."""
 
-    def __init__(self, recorded: Recorded) -> None:
+    def __init__(self, recorded: ExceptionRecord) -> None:
         self._nodes = dict(enumerate((recorded, *recorded.related), 1))
         self._created: dict[int, Exception] = {}
         self._unfilled: deque[int] = deque()
@@ -100,7 +100,7 @@ class _ExactRebuilder:
             self._unfilled.append(number)
         return self._created[number]
 
-    def _create(self, node: Recorded) -> Exception:
+    def _create(self, node: ExceptionRecord) -> Exception:
         if node.converted is not None:
             converted = self._values.value(node.converted)
             return converted if isinstance(converted, Exception) else _step_failed(node)
@@ -121,7 +121,7 @@ class _ExactRebuilder:
                 exc.__dict__[BASES_ATTRIBUTE] = (node.type, *node.bases)
         return exc
 
-    def _class_of(self, node: Recorded) -> type[Exception] | None:
+    def _class_of(self, node: ExceptionRecord) -> type[Exception] | None:
         if not node.run_time_class:
             return find_class(node.type)
         try:
@@ -129,7 +129,7 @@ class _ExactRebuilder:
         except Exception:  # The bases are incompatible, or one of them allows no subclass.
             return None
 
-    def _instance(self, cls: type[Exception], node: Recorded) -> Exception | None:
+    def _instance(self, cls: type[Exception], node: ExceptionRecord) -> Exception | None:
         if node.details is not None:
             with suppress(Exception):
                 return validation_error(cls, self._values.value(node.details))
@@ -139,7 +139,7 @@ class _ExactRebuilder:
         # A class of an extension module can only be created by its own `__new__`.
         return _allocate(cls, tuple(map(self._values.value, node.args)))
 
-    def _fill(self, exc: Exception, node: Recorded) -> None:
+    def _fill(self, exc: Exception, node: ExceptionRecord) -> None:
         is_lost = BASES_ATTRIBUTE in exc.__dict__
         if node.run_time_class:
             exc.__dict__[TEXT_ATTRIBUTE] = node.text
@@ -161,7 +161,7 @@ class _Version1Rebuilder:
     def __init__(self) -> None:
         self._done: dict[int, Exception] = {}
 
-    def rebuild(self, node: Recorded) -> Exception:
+    def rebuild(self, node: ExceptionRecord) -> Exception:
         """Return the exception of one node and all it refers to."""
         if node.same_as:
             return self._done.get(node.same_as) or StepFailed("recorded elsewhere")
@@ -179,7 +179,7 @@ class _Version1Rebuilder:
         _add_notes(exc, node)
         return exc
 
-    def _instance(self, node: Recorded, args: tuple[Any, ...]) -> Exception:
+    def _instance(self, node: ExceptionRecord, args: tuple[Any, ...]) -> Exception:
         cls = find_class(node.type)
         if node.group:
             return self._group(cls, node, args)
@@ -192,7 +192,7 @@ class _Version1Rebuilder:
         return _step_failed(node)
 
     def _group(
-        self, cls: type[Exception] | None, node: Recorded, args: tuple[Any, ...]
+        self, cls: type[Exception] | None, node: ExceptionRecord, args: tuple[Any, ...]
     ) -> Exception:
         children = [self.rebuild(child) for child in node.group or ()]
         message = args[0] if args and isinstance(args[0], str) else node.text
@@ -211,7 +211,7 @@ class _Version1Rebuilder:
             tag: Any = cast("dict[str, Any]", item).get(KEY)
             if isinstance(tag, list) and tag[:1] == [FAILURE_TAG]:
                 try:
-                    return self.rebuild(msgspec.convert(tag[-1], Recorded))  # pyright: ignore[reportUnknownArgumentType]
+                    return self.rebuild(msgspec.convert(tag[-1], ExceptionRecord))  # pyright: ignore[reportUnknownArgumentType]
                 except msgspec.ValidationError:
                     return None
         try:
@@ -220,7 +220,7 @@ class _Version1Rebuilder:
             return cast("Any", item)
 
 
-def _plain_group(node: Recorded, message: str, children: list[Exception]) -> Exception:
+def _plain_group(node: ExceptionRecord, message: str, children: list[Exception]) -> Exception:
     group = ExceptionGroup(message, children)
     if node.type not in ("builtins:ExceptionGroup", "builtins:BaseExceptionGroup"):
         add_note(group, f"Recorded class: {node.type}")
@@ -243,7 +243,7 @@ def _set_attribute(exc: Exception, name: str, value: Any) -> None:
         return
 
 
-def _add_notes(exc: Exception, node: Recorded) -> None:
+def _add_notes(exc: Exception, node: ExceptionRecord) -> None:
     for note in node.notes:
         add_note(exc, note)
     said = text_of(exc)
@@ -263,7 +263,7 @@ def _existing_bases(names: Iterable[str]) -> tuple[type[Exception], ...]:
     return tuple(found)
 
 
-def _step_failed(node: Recorded, bases: Iterable[str] = ()) -> StepFailed:
+def _step_failed(node: ExceptionRecord, bases: Iterable[str] = ()) -> StepFailed:
     lost = _allocate(_stand_in(_existing_bases(bases or node.bases)), (node.text,))
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)

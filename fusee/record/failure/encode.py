@@ -32,7 +32,7 @@ from fusee.record.failure.recorded import (
     FAILURE_TAG,
     TEXT_MARK,
     TRACEBACK_MARK,
-    Recorded,
+    ExceptionRecord,
     cut,
     is_attribute_name,
     is_builtin,
@@ -84,7 +84,9 @@ def encode_failure(exc: BaseException) -> bytes:
         return write(recorded)
     except BaseException as bad:
         text = f"{mask_text(text_of(exc))} (not recorded in full: {type(bad).__name__})"
-        return write(Recorded(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX)))
+        return write(
+            ExceptionRecord(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX))
+        )
 
 
 def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
@@ -129,10 +131,10 @@ class _ExactRecorder:
         """Each exception, with how many references and how many causes lead to it."""
         self._depth = self._chain = 0
 
-    def record(self, error: BaseException) -> Recorded:
+    def record(self, error: BaseException) -> ExceptionRecord:
         """Return the form of `error`."""
         self._number_of(error)
-        nodes: list[Recorded] = []
+        nodes: list[ExceptionRecord] = []
         for exc, depth, chain in self._queue:  # The queue grows during the loop.
             self._depth, self._chain = depth, chain
             nodes.append(self._node(exc))
@@ -150,15 +152,15 @@ class _ExactRecorder:
             self._numbers[id(exc)] = len(self._queue)
         return self._numbers[id(exc)]
 
-    def _reference(self, exc: BaseException, chain: int = 0) -> Recorded | None:
+    def _reference(self, exc: BaseException, chain: int = 0) -> ExceptionRecord | None:
         number = self._number_of(exc, chain)
-        return Recorded(same_as=number) if number else None
+        return ExceptionRecord(same_as=number) if number else None
 
-    def _node(self, exc: BaseException) -> Recorded:
+    def _node(self, exc: BaseException) -> ExceptionRecord:
         cls, values = class_of(exc), self._values
         notes, old_traceback, old_text = _notes_of(exc)
         bases = recorded_bases(cls)
-        node = Recorded(
+        node = ExceptionRecord(
             type=name_of_class(cls),
             text=values.text(old_text or text_of(exc)),
             number=self._numbers[id(exc)],
@@ -180,13 +182,13 @@ class _ExactRecorder:
         node.traceback = values.text(_traceback_of(exc, old_traceback))
         return node
 
-    def _add_group(self, group: BaseExceptionGroup[BaseException], node: Recorded) -> None:
+    def _add_group(self, group: BaseExceptionGroup[BaseException], node: ExceptionRecord) -> None:
         node.args = [self._values.text(group.message)]
         node.group = [one for child in group.exceptions if (one := self._reference(child))]
         if missing := len(group.exceptions) - len(node.group):
             node.notes.append(f"{missing} more exceptions were left out")
 
-    def _add_state(self, exc: BaseException, node: Recorded) -> None:
+    def _add_state(self, exc: BaseException, node: ExceptionRecord) -> None:
         values = self._values
         if converter_for(type(exc)) is not None:
             node.converted = values.converted(exc)
@@ -216,16 +218,16 @@ class _Version1Recorder:
         self._kept: list[BaseException] = []
         self._left = _BYTES_MAX
 
-    def record(self, exc: BaseException, depth: int) -> Recorded:
+    def record(self, exc: BaseException, depth: int) -> ExceptionRecord:
         """Return the form of `exc`; `depth` counts the exceptions that lead to it."""
         if id(exc) in self._numbers:
-            return Recorded(same_as=self._numbers[id(exc)])
+            return ExceptionRecord(same_as=self._numbers[id(exc)])
         number = self._numbers[id(exc)] = len(self._numbers) + 1
         self._kept.append(exc)  # An id is unique only while its object is alive.
         cls = class_of(exc)
         notes, old_traceback, old_text = _notes_of(exc)
         deeper = depth + 1 < ERROR_CHAIN_MAX and number < _EXCEPTIONS_MAX
-        node = Recorded(
+        node = ExceptionRecord(
             type=name_of_class(cls),
             text=self._cut(old_text or text_of(exc)),
             number=number,
@@ -256,9 +258,9 @@ class _Version1Recorder:
         return node
 
     def _group(
-        self, children: tuple[BaseException, ...], depth: int, node: Recorded
-    ) -> list[Recorded]:
-        out: list[Recorded] = []
+        self, children: tuple[BaseException, ...], depth: int, node: ExceptionRecord
+    ) -> list[ExceptionRecord]:
+        out: list[ExceptionRecord] = []
         for child in children:
             if len(self._numbers) >= _EXCEPTIONS_MAX:
                 node.notes.append(f"{len(children) - len(out)} more exceptions were left out")

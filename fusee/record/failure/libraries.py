@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from fusee.record.codec.plan import class_of
 from fusee.record.failure.credentials import MASK, is_credential, is_credential_parameter, mask_text
 from fusee.record.failure.recorded import find_object, name_of_class, stored_attributes, text_of
-from fusee.record.failure.snapshot import Contents
+from fusee.record.failure.snapshot import SnapshotContents
 from fusee.record.main_module import workflow_modules
 
 if TYPE_CHECKING:
@@ -43,10 +43,10 @@ def _class_names(value: Any) -> list[str]:
 # ---------------------------------------------------------------- objects
 
 
-def inspect_object(value: Any) -> Contents:
+def inspect_object(value: Any) -> SnapshotContents:
     """Return the attributes and items for a snapshot of `value`, still as live objects."""
     names = _class_names(value)
-    contents = Contents(names[0])
+    contents = SnapshotContents(names[0])
     if isinstance(value, type):
         contents.kind, contents.equals = "class", name_of_class(value)
         _copy(value, contents, "__name__ __qualname__")
@@ -61,27 +61,27 @@ def inspect_object(value: Any) -> Contents:
     return contents
 
 
-def _copy(value: Any, contents: Contents, names: str) -> None:
+def _copy(value: Any, contents: SnapshotContents, names: str) -> None:
     for name in names.split():
         with suppress(Exception):  # httpx raises RuntimeError for what is not set yet.
             contents.attributes[name] = getattr(value, name)
 
 
-def _copy_public(value: Any, contents: Contents) -> None:
+def _copy_public(value: Any, contents: SnapshotContents) -> None:
     skipped = _REQUEST_BODY_NAMES if contents.class_name.endswith("Request") else frozenset[str]()
     for name, item in stored_attributes(value):
         if not name.startswith("_") and name not in skipped:
             contents.attributes[name] = item
 
 
-def _copy_body(response: Any, contents: Contents) -> None:
+def _copy_body(response: Any, contents: SnapshotContents) -> None:
     contents.kind = "response"
     body = response.__dict__.get("_content")  # `content` would download an unread body.
     if isinstance(body, bytes):
         contents.attributes["content"] = body
 
 
-def _httpx_response(response: Any, contents: Contents) -> None:
+def _httpx_response(response: Any, contents: SnapshotContents) -> None:
     _copy(
         response,
         contents,
@@ -92,7 +92,7 @@ def _httpx_response(response: Any, contents: Contents) -> None:
     _copy_body(response, contents)
 
 
-def _requests_response(response: Any, contents: Contents) -> None:
+def _requests_response(response: Any, contents: SnapshotContents) -> None:
     _copy(
         response,
         contents,
@@ -103,39 +103,39 @@ def _requests_response(response: Any, contents: Contents) -> None:
     contents.is_true = contents.attributes.get("ok", False)
 
 
-def _request(request: Any, contents: Contents) -> None:
+def _request(request: Any, contents: SnapshotContents) -> None:
     _copy(request, contents, "method url path_url headers")
 
 
-def _httpx_url(url: Any, contents: Contents) -> None:
+def _httpx_url(url: Any, contents: SnapshotContents) -> None:
     _copy(url, contents, "scheme host port netloc path raw_path fragment params")
     contents.attributes["query"] = mask_text(f"?{url.query.decode()}")[1:].encode()
     contents.equals = str(url)
 
 
-def _httpx_query(params: Any, contents: Contents) -> None:
+def _httpx_query(params: Any, contents: SnapshotContents) -> None:
     contents.kind = "mapping"
     contents.items = [item for item in params.items() if not is_credential_parameter(item[0])]
     contents.text = mask_text(f"?{params}")[1:]
 
 
-def _message_headers(message: Any, contents: Contents) -> None:
+def _message_headers(message: Any, contents: SnapshotContents) -> None:
     contents.kind, contents.items = "headers", message.items()
 
 
-def _future(future: Any, contents: Contents) -> None:
+def _future(future: Any, contents: SnapshotContents) -> None:
     _copy_public(future, contents)
     if future.done() and not future.cancelled():
         contents.kind = "future"
         _copy(future, contents, "failed _exception _result")
 
 
-def _no_attributes(value: Any, contents: Contents) -> None:
+def _no_attributes(value: Any, contents: SnapshotContents) -> None:
     """Leave out everything: the keys do not tell which of the values are credentials."""
     contents.repr_text = contents.text = f"<{contents.class_name}, not recorded>"
 
 
-_INSPECTORS: dict[str, Callable[[Any, Contents], None]] = {
+_INSPECTORS: dict[str, Callable[[Any, SnapshotContents], None]] = {
     "httpx:Response": _httpx_response,
     "httpx:Request": _request,
     "httpx:URL": _httpx_url,

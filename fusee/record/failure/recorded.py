@@ -33,7 +33,7 @@ _HEAP_TYPE = 1 << 9
 _SKIPPED = frozenset(("obj", "exceptions", "args"))
 
 
-class Recorded(msgspec.Struct, omit_defaults=True, rename={"number": "n"}):
+class ExceptionRecord(msgspec.Struct, omit_defaults=True, rename={"number": "n"}):
     """One recorded exception. If `same_as` is set, it is only a reference to that number."""
 
     type: str = ""
@@ -44,14 +44,14 @@ class Recorded(msgspec.Struct, omit_defaults=True, rename={"number": "n"}):
     state: dict[str, Any] = {}
     notes: list[str] = []
     traceback: str = ""
-    cause: Recorded | None = None
-    context: Recorded | None = None
+    cause: ExceptionRecord | None = None
+    context: ExceptionRecord | None = None
     suppress: bool = False
-    group: list[Recorded] | None = None
+    group: list[ExceptionRecord] | None = None
     same_as: int = 0
     version: int = 1
     """Set on the outermost exception. The fields below exist from `EXACT_VERSION` on."""
-    related: list[Recorded] = []
+    related: list[ExceptionRecord] = []
     """On the outermost exception: all the others, from number 2 on."""
     run_time_class: bool = False
     details: Any = None

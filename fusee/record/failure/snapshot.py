@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class Contents(msgspec.Struct, omit_defaults=True, rename={"class_name": "type"}):
+class SnapshotContents(msgspec.Struct, omit_defaults=True, rename={"class_name": "type"}):
     """What a snapshot knows of its object. This is also the stored form."""
 
     class_name: str
@@ -41,7 +41,7 @@ class Snapshot:
 
     __slots__ = ("_contents",)
 
-    _contents: Contents
+    _contents: SnapshotContents
 
     def __getattr__(self, name: str) -> Any:
         contents = contents_of(self)
@@ -187,13 +187,13 @@ _CLASSES: dict[str, type[Snapshot]] = {
 }
 
 
-def make_snapshot(contents: Contents) -> Snapshot:
+def make_snapshot(contents: SnapshotContents) -> Snapshot:
     """Return the snapshot with these contents."""
     snapshot = object.__new__(_CLASSES.get(contents.kind, Snapshot))
     object.__setattr__(snapshot, "_contents", contents)
     return snapshot
 
 
-def contents_of(snapshot: Snapshot) -> Contents:
+def contents_of(snapshot: Snapshot) -> SnapshotContents:
     """Return what a snapshot holds."""
-    return cast("Contents", object.__getattribute__(snapshot, "_contents"))
+    return cast("SnapshotContents", object.__getattribute__(snapshot, "_contents"))

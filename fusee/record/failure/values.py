@@ -41,7 +41,7 @@ from fusee.record.failure.recorded import (
     slots_of,
     stored_attributes,
 )
-from fusee.record.failure.snapshot import Contents, Snapshot, contents_of, make_snapshot
+from fusee.record.failure.snapshot import Snapshot, SnapshotContents, contents_of, make_snapshot
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -155,7 +155,9 @@ class ValueWriter:
     def _placeholder(self, value: Any, reason: str) -> Any:
         name = name_of_class(class_of(value))
         self._spent += 2 * len(name) + 100
-        return _tag("snapshot", Contents(name, repr_text=f"<{name}, not recorded: {reason}>"))
+        return _tag(
+            "snapshot", SnapshotContents(name, repr_text=f"<{name}, not recorded: {reason}>")
+        )
 
     def _member(self, name: Any, value: Any, redact: bool) -> Any:
         """Write a value whose name may say that it holds headers, cookies or a URL's authority."""
@@ -314,7 +316,7 @@ class ValueWriter:
 
     def _enum(self, member: Enum) -> Any:
         value = self._write(member.value, False)
-        contents = Contents(
+        contents = SnapshotContents(
             name_of_class(type(member)),
             attributes={"name": member.name, "value": value},
             equals=value if isinstance(member, (str, int, float)) else None,
@@ -353,7 +355,7 @@ class ValueWriter:
         finally:
             self._snapshot_depth -= 1
 
-    def _snapshot(self, contents: Contents, value: Any = None) -> Any:
+    def _snapshot(self, contents: SnapshotContents, value: Any = None) -> Any:
         """Write a snapshot of `value`, or one that an earlier recording made."""
         written = msgspec.structs.replace(
             contents,
@@ -372,7 +374,7 @@ class ValueWriter:
             self._spent += len(contents.repr_text or "") + len(contents.text or "")
         return _tag("snapshot", written)
 
-    def _add_texts(self, value: Any, contents: Contents) -> None:
+    def _add_texts(self, value: Any, contents: SnapshotContents) -> None:
         if contents.repr_text is not None:
             return
         shown = repr_of(value)
@@ -427,7 +429,7 @@ class ValueReader:
             return self._read(data)
         except Exception as error:
             text = f"<a recorded value that cannot be read here: {type(error).__name__}>"
-            return make_snapshot(Contents("builtins:object", repr_text=text))
+            return make_snapshot(SnapshotContents("builtins:object", repr_text=text))
 
     def _read(self, data: Any) -> Any:
         cls = class_of(data)
@@ -480,8 +482,8 @@ class ValueReader:
     def _members(self, members: dict[str, Any]) -> dict[str, Any]:
         return {name: self.value(item) for name, item in members.items()}
 
-    def _contents(self, data: Any) -> Contents:
-        contents = msgspec.convert(data, Contents)
+    def _contents(self, data: Any) -> SnapshotContents:
+        contents = msgspec.convert(data, SnapshotContents)
         contents.attributes = self._members(contents.attributes)
         contents.items = self._pairs(contents.items)
         contents.equals = self._read(contents.equals)
@@ -492,9 +494,9 @@ class ValueReader:
             return ANY.lift(data)
         except Exception:
             text = f"<{name}, which this process has not registered or cannot read>"
-            return make_snapshot(Contents(name, repr_text=text))
+            return make_snapshot(SnapshotContents(name, repr_text=text))
 
-    def _enum(self, contents: Contents) -> Any:
+    def _enum(self, contents: SnapshotContents) -> Any:
         cls = find_object(contents.class_name)
         if isinstance(cls, type) and issubclass(cls, Enum):
             name, value = contents.attributes["name"], contents.attributes["value"]
@@ -519,9 +521,11 @@ class ValueReader:
                     return _restore(cls, plain, state)
         if fields is not None:
             return make_snapshot(
-                Contents(name, attributes=dict(zip(fields, plain, strict=True)), equals=plain)
+                SnapshotContents(
+                    name, attributes=dict(zip(fields, plain, strict=True)), equals=plain
+                )
             )
-        return make_snapshot(Contents(name, attributes=state)) if plain is None else plain
+        return make_snapshot(SnapshotContents(name, attributes=state)) if plain is None else plain
 
 
 def _restore(cls: type[Any], plain: Any, state: dict[str, Any]) -> Any:

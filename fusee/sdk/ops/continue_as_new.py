@@ -70,7 +70,7 @@ def check_nothing_pending(pending: Iterable[Any]) -> None:
         )
 
 
-class Unseen:
+class UnseenSignals:
     """The signals that were delivered to a wait, but that the code has not read yet (CN-8)."""
 
     __slots__ = ("_log_error", "numbers", "site")
@@ -110,7 +110,7 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> RunO
     return RunOutcome(Status.FAILED, b"", Called("waits", what), hold="continuing")
 
 
-def ending_of(value: Any, site: str, unseen: Unseen) -> RunOutcome:
+def continuation_outcome(value: Any, site: str, unseen: UnseenSignals) -> RunOutcome:
     """Return the outcome of a run that called `continue_as_new` at `site` and returned `value`."""
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")

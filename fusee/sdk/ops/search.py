@@ -124,7 +124,7 @@ def check_count(attributes: Attributes) -> Attributes:
     return attributes
 
 
-class Describer(Protocol):
+class AttributeOwner(Protocol):
     """The activation whose search attributes are changed."""
 
     machine: Machine
@@ -139,8 +139,8 @@ class Described:
 
     __slots__ = ("_run", "attributes")
 
-    def __init__(self, run: Describer, attributes: Attributes) -> None:
-        self._run: Describer | None = run
+    def __init__(self, run: AttributeOwner, attributes: Attributes) -> None:
+        self._run: AttributeOwner | None = run
         self.attributes = attributes
 
     def close(self) -> None:

@@ -11,7 +11,7 @@ from fusee.journal.machine import Machine
 from fusee.record.kinds import Drawn, OpKind
 
 
-class Drawer(Protocol):
+class ValueRecorder(Protocol):
     """The activation that records the values."""
 
     machine: Machine
@@ -49,15 +49,15 @@ class RunRandom(Random):
         return Random, (), self.getstate()
 
 
-class Draws:
+class ValueSource:
     """The source of `ctx.now`, `ctx.random`, `ctx.rng` and `ctx.uuid4` for one run."""
 
     __slots__ = ("_clock_us", "_entropy", "_rng", "_run")
 
     def __init__(
-        self, run: Drawer, entropy: Callable[[int], bytes], clock_us: Callable[[], int]
+        self, run: ValueRecorder, entropy: Callable[[int], bytes], clock_us: Callable[[], int]
     ) -> None:
-        self._run: Drawer | None = run
+        self._run: ValueRecorder | None = run
         self._entropy = entropy
         self._clock_us = clock_us
         self._rng: RunRandom | None = None
