@@ -77,7 +77,7 @@ def _is_equivalent(original: Any, copy: Any, parts: set[int], depth: int) -> boo
         return bool(original.__qualname__ == copy.__qualname__)
     if issubclass(cls, (set, frozenset)) and parts.issuperset(map(id, original)):
         return is_equal(original, copy)
-    if not (depth < _RESOURCE_DEPTH or id(original) in parts or _is_resource(cls)):
+    if not (depth < _RESOURCE_DEPTH or id(original) in parts or _is_resource(original)):
         return False
     if any("__eq__" in vars(base) for base in cls.__mro__[:-1]):
         return is_equal(original, copy)
@@ -85,9 +85,10 @@ def _is_equivalent(original: Any, copy: Any, parts: set[int], depth: int) -> boo
     return depth == 0 or _is_equivalent(next(states), next(states), parts, depth - 1)
 
 
-def _is_resource(cls: type) -> bool:
-    if issubclass(cls, io.IOBase):  # A file's content and position cannot be compared.
+def _is_resource(value: object) -> bool:
+    if isinstance(value, io.IOBase):  # A file's content and position cannot be compared.
         return False
+    cls = class_of(value)
     is_standard = cls.__module__.partition(".")[0] in _RESOURCE_PACKAGES
     return is_standard or any(hasattr(cls, name) for name in _RESOURCE_METHODS)
 
