@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 
-class Reached(msgspec.Struct, frozen=True):
+class ReignProgress(msgspec.Struct, frozen=True):
     """The commit position of a reign. It is final once the reign has ended."""
 
     reign: Reign
@@ -34,9 +34,9 @@ class Reached(msgspec.Struct, frozen=True):
 class NodeSnapshot(msgspec.Struct, frozen=True):
     """The state of a node, as published to its engine."""
 
-    reached: Reached
+    reached: ReignProgress
     """The newest reign, ended or not."""
-    before: Reached
+    before: ReignProgress
     """The latest earlier reign in which the engine appended records."""
     following: Following
     """The node's latest role as a backup."""
@@ -67,9 +67,9 @@ def following_of(state: ReplicaState) -> Following:
     return Following(state.view, state.primary, not state.has_vote and state.was_member)
 
 
-def first_news(state: ReplicaState) -> NodeSnapshot:
+def initial_snapshot(state: ReplicaState) -> NodeSnapshot:
     """Return the snapshot of a node that has read its log and has not heard from any peer."""
-    reached = Reached(Reign(0), Ticket(0), state.commit_op)
+    reached = ReignProgress(Reign(0), Ticket(0), state.commit_op)
     return NodeSnapshot(
         reached=reached,
         before=reached,
@@ -110,7 +110,7 @@ class NodeHandle(Protocol):
         """The committed batches that are in memory."""
         ...
 
-    def order(self, unit: AppendRequest) -> None:
+    def order(self, request: AppendRequest) -> None:
         """Submit records for replication. Requests are handled in order."""
         ...
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from fusee.vr.checkpoint.store_duties import StoreDuty, StoreOutcome
 
 
-class CheckpointConsumer(Protocol):
+class CheckpointOperations(Protocol):
     """The run store's side of a checkpoint transfer. Every call may block.
 
     Chunks are identified by their blake2b-128 hash. An exception stops the replica.
@@ -73,8 +73,8 @@ class CheckpointConsumer(Protocol):
         ...
 
 
-class CheckpointStore(CheckpointConsumer, Protocol):
-    """A `CheckpointConsumer` that the node's thread closes when it ends."""
+class CheckpointStore(CheckpointOperations, Protocol):
+    """A `CheckpointOperations` that the node's thread closes when it ends."""
 
     def close(self) -> None:
         """Interrupt the operation in progress. May be called from any thread."""
@@ -86,7 +86,7 @@ class CheckpointWorker:
 
     def __init__(
         self,
-        store: CheckpointConsumer,
+        store: CheckpointOperations,
         run: Callable[[Callable[[], None]], object],
         wake: Callable[[Callable[[], None]], object],
         on_outcome: Callable[[StoreOutcome], None],
@@ -140,7 +140,7 @@ class CheckpointWorker:
         self._on_outcome(outcome)
 
 
-def do(store: CheckpointConsumer, duty: StoreDuty) -> StoreOutcome | None:
+def do(store: CheckpointOperations, duty: StoreDuty) -> StoreOutcome | None:
     """Carry out one duty synchronously, and return its outcome."""
     checkpoint = duty.checkpoint
     match duty:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 JUMP_US = 86_400_000_000
 """Smaller adjustments of the clock are normal, and are followed at once."""
-BELIEVED_NS = 600_000_000_000
+ACCEPT_AFTER_NS = 600_000_000_000
 
 
 class ClockJumps:
@@ -38,7 +38,7 @@ class ClockJumps:
             return wall_us
         if not self.is_ahead:
             self.is_ahead, self._since_ns = True, now_ns
-        if now_ns - self._since_ns < BELIEVED_NS:
+        if now_ns - self._since_ns < ACCEPT_AFTER_NS:
             return self._zero_us + passed_us
         self.is_ahead, self._zero_us = False, wall_us - passed_us
         return wall_us

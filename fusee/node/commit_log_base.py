@@ -39,8 +39,8 @@ class CommitLogBase:
         self._slowed_us: int = 0
         self._slowed_from_us: int = 0
         self._slowed_from_ns: int = 0
-        self._on_commit: Callable[[Ticket], None] = _nobody_listens
-        self._on_stop: Callable[[Stopped], None] = _nobody_listens
+        self._on_commit: Callable[[Ticket], None] = _no_listener
+        self._on_stop: Callable[[Stopped], None] = _no_listener
         self._on_room: Callable[[], None] = _nothing
 
     def _use(self, tickets: Tickets) -> None:
@@ -125,5 +125,5 @@ def _nothing() -> None:
     """Do nothing, because no engine is listening yet."""
 
 
-def _nobody_listens(_: object) -> None:
+def _no_listener(_: object) -> None:
     raise AssertionError("the node reported an event before its engine was listening")

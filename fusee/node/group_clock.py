@@ -21,7 +21,7 @@ APART_NS_MIN = 1_000_000_000
 """How long a clock must differ before a warning. A delayed message briefly looks like skew."""
 
 
-def look_at(clock: Clock, state: ReplicaState) -> None:
+def record_wall_clock(clock: Clock, state: ReplicaState) -> None:
     """Store the wall clock's offset in the replica's state, which reports it to the peers."""
     state.clock_us = clock.wall_us() - clock.monotonic_ns() // 1000
 
@@ -29,15 +29,15 @@ def look_at(clock: Clock, state: ReplicaState) -> None:
 class GroupClock:
     """A `fusee.base.clock.Clock` that keeps the local clock within the group's bounds."""
 
-    def __init__(self, below: NodeHandle, clock: Clock) -> None:
-        self._below = below
+    def __init__(self, node: NodeHandle, clock: Clock) -> None:
+        self._node = node
         self._clock = clock
         self.monotonic_ns = clock.monotonic_ns
 
     def wall_us(self) -> int:
         """Return the time of the group, microseconds since 1970."""
         clock = self._clock
-        return self._below.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
+        return self._node.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
 
 
 class ClockWatch:
@@ -48,7 +48,7 @@ class ClockWatch:
         self._apart_since_ns: dict[int, int] = {}
         self._warned: set[int] = set()
 
-    def look(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Compare the clocks. Call on every tick."""
         state = self._state
         if not (state.is_normal and state.is_primary):

@@ -27,8 +27,8 @@ from fusee.engine.commit_log import Leading, Stopped
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.node.admin.reconfig import PendingReconfigs
 from fusee.node.batch_cache import CommittedBatchCache
-from fusee.node.channel import NodeSnapshot, Reached, first_news, following_of
-from fusee.node.group_clock import look_at
+from fusee.node.channel import NodeSnapshot, ReignProgress, following_of, initial_snapshot
+from fusee.node.group_clock import record_wall_clock
 from fusee.node.handover_policy import HandoverPolicy
 from fusee.node.lag import LagMeter
 from fusee.node.log_maintenance import IdleSealer, LogScrubber
@@ -65,7 +65,7 @@ FOLD_NS = 10_000_000
 """While batches keep coming, a backup passes commits to its engine at this interval (GN-13)."""
 FLOW_NS = 50_000_000
 """How long after the start of a write the node expects a commit or the next batch (GN-14)."""
-NOBODY_ACTS = (Reign(-1), 0)
+NO_RIGHT_TO_ACT = (Reign(-1), 0)
 
 
 class GroupNode:
@@ -85,16 +85,16 @@ class GroupNode:
 
         A driver may instead call `on_tick` every few milliseconds.
         """
-        self.may_act: tuple[Reign, int] = NOBODY_ACTS
+        self.may_act: tuple[Reign, int] = NO_RIGHT_TO_ACT
         """Any thread: a reign, and the time until which its primary may start steps (GN-4)."""
         self.decided = CommittedBatchCache()
-        self.watched = StatusTracker(state, clock)
-        self.passing = HandoverPolicy(state, self.watched, clock)
-        self.news: NodeSnapshot = first_news(state)
+        self.tracker = StatusTracker(state, clock)
+        self.handover_policy = HandoverPolicy(state, self.tracker, clock)
+        self.snapshot: NodeSnapshot = initial_snapshot(state)
         """The snapshot that was published last."""
-        self._next: NodeSnapshot = self.news
+        self._next: NodeSnapshot = self.snapshot
         """The snapshot to publish once the current input is fully handled."""
-        look_at(clock, state)
+        record_wall_clock(clock, state)
         self.replica = Replica(state)
         self._storage = storage
         self._clock = clock
@@ -107,14 +107,14 @@ class GroupNode:
         self._ended: deque[Duty] = deque()
         """Duties that completed while another input was being handled, as inline writes do."""
         self._is_working = False
-        self._sealing = IdleSealer(storage, self.stop)
-        self._scrubbing = LogScrubber(storage, self.replica)
+        self._sealer = IdleSealer(storage, self.stop)
+        self._scrubber = LogScrubber(storage, self.replica)
         self._lag = LagMeter()
         self._asked = 0
         """The newest confirmation token that could not be sent to the backups yet."""
         self._known = state.table, state.guests
         """The member table and guests that the transport knows."""
-        self._wishes = PendingReconfigs(self.replica)
+        self._reconfigs = PendingReconfigs(self.replica)
         self._wants_mark = False
         self.store: CheckpointWorker | None = None
         """The link to the run store. Without one, this member has no checkpoints."""
@@ -135,18 +135,18 @@ class GroupNode:
 
     def on_message(self, slot: int, message: AnyMessage) -> None:
         """Handle a message from a member."""
-        self.watched.heard_ns[slot] = self._clock.monotonic_ns()
+        self.tracker.heard_ns[slot] = self._clock.monotonic_ns()
         self._handle(Cause.OTHERS, self.replica.on_message, slot, message)
 
     def on_connected(self, slot: int) -> None:
         """Handle a new connection to a member."""
-        self.watched.connected.add(slot)
+        self.tracker.connected.add(slot)
         self._flow_ends_ns = 0  # The member may have missed a batch that needs its ack.
         self._handle(Cause.OTHERS, self.replica.on_connected, slot)
 
     def on_disconnected(self, slot: int) -> None:
         """Handle a lost connection, which is a hint that the member has died (N-11)."""
-        self.watched.connected.discard(slot)
+        self.tracker.connected.discard(slot)
         self._handle(Cause.CONNECTION_LOST, self.replica.on_disconnected, slot)
 
     def on_failure(self, error: BaseException) -> None:
@@ -177,20 +177,20 @@ class GroupNode:
         state = self.replica.state
         cause = Cause.NO_QUORUM if state.is_primary and state.is_normal else Cause.SILENCE
         self._handle(cause, self._tick, late_ns)
-        if self._clock.monotonic_ns() >= self._scrubbing.due_ns:
-            self._handle(cause, self._scrubbing.look)
+        if self._clock.monotonic_ns() >= self._scrubber.due_ns:
+            self._handle(cause, self._scrubber.tick)
         if self._asked:
             self.confirm(self._asked)
         if self._wanted is not None:
             self.load(self._wanted)
 
-    def order(self, unit: AppendRequest) -> None:
+    def order(self, request: AppendRequest) -> None:
         """Replicate the engine's records. A request from an ended reign is dropped (GN-2)."""
-        self._handle(Cause.OTHERS, self._take_unit, unit)
+        self._handle(Cause.OTHERS, self._accept_append, request)
 
     def confirm(self, token: int) -> None:
         """Ask a quorum whether this node is still primary. A token also confirms all lower ones."""
-        self._handle(Cause.OTHERS, self._ask, token)
+        self._handle(Cause.OTHERS, self._request_confirmation, token)
 
     def load(self, from_op: OpNumber) -> None:
         """Read committed batches from the log into the cache, retrying on each tick if needed."""
@@ -201,7 +201,7 @@ class GroupNode:
 
         None picks the best successor.
         """
-        self._handle(Cause.HANDOVER, self._aim, slot)
+        self._handle(Cause.HANDOVER, self._plan_handover, slot)
 
     def mark(self, now_us: int) -> None:
         """Append a checkpoint mark, once this node is the primary (C-1)."""
@@ -219,7 +219,7 @@ class GroupNode:
         `then` receives True once the group has committed the change (M-11). It receives False if
         this node is not or no longer the primary, or if a different change is pending.
         """
-        self._handle(Cause.OPERATOR, self._wish, members, level, then)
+        self._handle(Cause.OPERATOR, self._request_reconfig, members, level, then)
 
     def withdraw(self, members: tuple[Member, ...]) -> None:
         """Withdraw the pending change to these members (M-12)."""
@@ -233,36 +233,36 @@ class GroupNode:
 
     def stop(self, error: BaseException | None) -> None:
         """Stop the node permanently. Idempotent."""
-        if self.news.stopped is not None:
+        if self.snapshot.stopped is not None:
             return
         if isinstance(error, EngineStopped) and error.cause is not None:
             error = error.cause  # The log failed earlier, during an internal write.
-        self.may_act = NOBODY_ACTS
-        self.watched.is_leading = False
-        self.watched.stopped = repr(error) if error is not None else "closed"
-        self.news = replace(self._next, stopped=Stopped(error), is_halted=True)
-        self._publish(self.news)
-        self._wishes.end(is_done=False)
+        self.may_act = NO_RIGHT_TO_ACT
+        self.tracker.is_leading = False
+        self.tracker.stopped = repr(error) if error is not None else "closed"
+        self.snapshot = replace(self._next, stopped=Stopped(error), is_halted=True)
+        self._publish(self.snapshot)
+        self._reconfigs.end(is_done=False)
 
     # ------------------------------------------------------------ handling an input
 
     def _handle(self, cause: Cause, handler: Callable[..., Ready], *values: Any) -> None:
         """Pass one input to a handler, and carry out everything that follows from it."""
-        if self.news.stopped is not None:
+        if self.snapshot.stopped is not None:
             return
         try:
             was_working, self._is_working = self._is_working, True
             self._carry_out(handler(*values, self._clock.monotonic_ns()), cause)
             if not was_working:
-                self._go_on()
+                self._drain()
                 self._is_working = False
         except BaseException as error:
             self.stop(error)  # After a failure, the node's state cannot be trusted (S-8).
 
-    def _go_on(self) -> None:
+    def _drain(self) -> None:
         """Handle completed duties, propose waiting records, then publish the new snapshot."""
         replica, state = self.replica, self.replica.state
-        while self.news.stopped is None:
+        while self.snapshot.stopped is None:
             if self._ended:
                 ready = replica.on_done(self._ended.popleft(), self._clock.monotonic_ns())
                 self._carry_out(ready, Cause.OTHERS)
@@ -271,16 +271,16 @@ class GroupNode:
             elif self._tickets.waiting and self._may_order():
                 sections = self._tickets.take(OpNumber(state.head_op + 1))
                 self._carry_out(replica.propose(sections, self._now_us)[1], Cause.OTHERS)
-            elif self._next is not self.news:
-                self.news = self._next
-                self._publish(self.news)
+            elif self._next is not self.snapshot:
+                self.snapshot = self._next
+                self._publish(self.snapshot)
             else:
                 return
 
     def _begin_pending(self) -> bool:
         """Begin a handover, the end of the epoch or a mark, if one can; return whether one did."""
         replica, now_ns = self.replica, self._clock.monotonic_ns()
-        if (slot := self.passing.take_target()) is not None:
+        if (slot := self.handover_policy.take_target()) is not None:
             self._carry_out(replica.hand_over(slot, now_ns), Cause.HANDOVER)
         elif replica.may_end_epoch(now_ns):
             self._carry_out(replica.end_epoch(self._now_us)[1], Cause.OPERATOR)
@@ -295,7 +295,7 @@ class GroupNode:
         """Carry out the replica's output: first the messages, then the disk duties (N-1)."""
         leading = self._next.leading
         if not ready.is_routine:
-            self._look(cause)
+            self._update_snapshot(cause)
         elif leading is not None and self.replica.state.commit_op > self._next.decided_op:
             self._take_decided(leading)
         for slot, message in ready.messages:
@@ -307,8 +307,8 @@ class GroupNode:
 
     def _submit(self, duty: Duty) -> None:
         """Start a write, and set the alarm in case no other write follows soon."""
-        if self.news.stopped is None:
-            now_ns = self._sealing.wrote_ns = self._clock.monotonic_ns()
+        if self.snapshot.stopped is None:
+            now_ns = self._sealer.wrote_ns = self._clock.monotonic_ns()
             self._flow_ends_ns = now_ns + FLOW_NS
             self._set_alarm(now_ns + (FOLD_NS if self._next.leading is None else FLOW_NS))
             self._storage.submit(duty, partial(self._done, duty))
@@ -319,7 +319,7 @@ class GroupNode:
             self._submit(duty)
         if ready.fault:
             self.stop(MemberBarred(ready.fault))
-        self._look_at_members()
+        self._update_members()
         if self.store is not None:
             self.store.carry_out(ready.store)
         for asked in ready.reads:
@@ -328,15 +328,15 @@ class GroupNode:
         if ready.confirmed:
             self._next = replace(self._next, confirmed=max(ready.confirmed))
         tick_ns = next_tick_ns(self.replica.state, self._clock.monotonic_ns())
-        self._set_alarm(min(tick_ns, self._sealing.due_ns))
+        self._set_alarm(min(tick_ns, self._sealer.due_ns))
 
-    def _look_at_members(self) -> None:
+    def _update_members(self) -> None:
         """Pass a new member table to the transport, after the messages for the old one are sent."""
         state = self.replica.state
         if self._known != (state.table, state.guests):
             self._known = state.table, state.guests
             self._transport.meet(*self._known)
-        self._wishes.look()
+        self._reconfigs.update()
 
     def _done(self, duty: Duty, error: BaseException | None) -> None:
         """Handle a completed duty. An inline write calls this from within `submit`."""
@@ -350,25 +350,25 @@ class GroupNode:
     def _may_order(self) -> bool:
         state = self.replica.state
         return (
-            self.passing.target is None
+            self.handover_policy.target is None
             and state.head_op - state.commit_op < BATCHES_AHEAD
             and self.replica.can_propose
         )
 
     # ------------------------------------------------------------ requests from the engine
 
-    def _take_unit(self, unit: AppendRequest, now_ns: int) -> Ready:
+    def _accept_append(self, request: AppendRequest, now_ns: int) -> Ready:
         leading = self._next.leading
-        if leading is not None and leading.reign == unit.reign:
-            self._now_us = max(self._now_us, unit.now_us)
-            self._tickets.adopt_waiting(unit.groups, unit.size_bytes)
+        if leading is not None and leading.reign == request.reign:
+            self._now_us = max(self._now_us, request.now_us)
+            self._tickets.adopt_waiting(request.groups, request.size_bytes)
         return Ready(is_routine=True)
 
     def _want_mark(self, now_us: int, now_ns: int) -> Ready:
         self._wants_mark, self._now_us = True, max(self._now_us, now_us)
         return Ready()
 
-    def _ask(self, token: int, now_ns: int) -> Ready:
+    def _request_confirmation(self, token: int, now_ns: int) -> Ready:
         self._asked = 0
         if self._next.leading is None:
             return Ready()  # The engine learns from its role that it is not the primary.
@@ -377,16 +377,16 @@ class GroupNode:
             self._asked = token
         return ready or Ready()
 
-    def _aim(self, slot: int | None, now_ns: int) -> Ready:
+    def _plan_handover(self, slot: int | None, now_ns: int) -> Ready:
         if self._next.leading is not None:
-            self.passing.aim(slot)
+            self.handover_policy.aim(slot)
         return Ready()
 
-    def _wish(
+    def _request_reconfig(
         self, members: tuple[Member, ...], level: int, then: Callable[[bool], object], now_ns: int
     ) -> Ready:
         if self._next.leading is not None:
-            self._wishes.add(members, then, level)
+            self._reconfigs.add(members, then, level)
         else:
             then(False)
         return Ready()
@@ -397,7 +397,7 @@ class GroupNode:
         if found:
             self.decided.keep_loaded(found)
             self._next = replace(self._next, loads=self._next.loads + 1)
-        return Ready() if found else self._scrubbing.look_at(from_op, now_ns)
+        return Ready() if found else self._scrubber.check_batch(from_op, now_ns)
 
     # ------------------------------------------------------------ updating the snapshot
 
@@ -405,9 +405,9 @@ class GroupNode:
         state = self.replica.state
         self._lag.add(late_ns, now_ns)
         state.lag_ns = self._lag.lag_ns
-        look_at(self._clock, state)
-        self._sealing.look(now_ns)
-        if self.news.stopped is not None:
+        record_wall_clock(self._clock, state)
+        self._sealer.tick(now_ns)
+        if self.snapshot.stopped is not None:
             return Ready()  # The seal has failed, so nothing more may be sent (GN-5).
         return self.replica.on_tick(now_ns, late_ns)
 
@@ -417,16 +417,16 @@ class GroupNode:
             self._take_decided(None)
         return Ready(is_routine=True)
 
-    def _look(self, cause: Cause) -> None:
+    def _update_snapshot(self, cause: Cause) -> None:
         """Update the snapshot after a non-routine input: first the commits, then the role
         (GN-3)."""
         state, leading = self.replica.state, self._next.leading
-        self.watched.look(cause)
+        self.tracker.update(cause)
         if leading is not None:
             if state.is_normal and Reign(state.view) == leading.reign:
                 self._renew_right(leading.reign)
             else:
-                self._lose()
+                self._end_reign()
                 leading = None
         if state.commit_op > self._next.decided_op:
             self._take_decided(leading)
@@ -434,10 +434,10 @@ class GroupNode:
             self._next = replace(self._next, whole_op=OpNumber(state.whole_op))
         if leading is None:
             leading = self._take_role()
-        is_halted = state.has_lost_right or self.passing.target is not None
+        is_halted = state.has_lost_right or self.handover_policy.target is not None
         if leading is not self._next.leading or is_halted != self._next.is_halted:
             self._next = replace(self._next, leading=leading, is_halted=is_halted)
-            self.watched.is_leading = leading is not None
+            self.tracker.is_leading = leading is not None
         is_mark_due = self._wants_mark and leading is not None
         if is_halted or is_mark_due or self._asked or self._wanted is not None:
             state.is_steady = False
@@ -450,10 +450,10 @@ class GroupNode:
         if before_ns <= self._clock.monotonic_ns() < self.may_act[1]:
             self._next = replace(self._next, renewals=self._next.renewals + 1)
 
-    def _lose(self) -> None:
+    def _end_reign(self) -> None:
         """End the reign. The outcome of its uncommitted tickets stays unknown (GN-2)."""
-        self.may_act = NOBODY_ACTS
-        self.passing.target = None
+        self.may_act = NO_RIGHT_TO_ACT
+        self.handover_policy.target = None
         if self._tickets.appended:
             self._next = replace(self._next, before=self._next.reached)
         self._tickets = Tickets()
@@ -461,7 +461,7 @@ class GroupNode:
     def _take_decided(self, leading: Leading | None) -> None:
         state = self.replica.state
         self.decided.take(state.tail, self._next.decided_op, state.commit_op)
-        news = replace(
+        snapshot = replace(
             self._next,
             decided_op=state.commit_op,
             whole_op=OpNumber(state.whole_op),
@@ -469,28 +469,30 @@ class GroupNode:
         )
         if leading is not None:
             ticket = self._tickets.commit(state.commit_op)
-            news = replace(news, reached=Reached(leading.reign, ticket, state.commit_op))
+            snapshot = replace(
+                snapshot, reached=ReignProgress(leading.reign, ticket, state.commit_op)
+            )
             if state.commit_op == state.head_op:
                 self._flow_ends_ns = self._clock.monotonic_ns() + ANNOUNCE_NS
                 self._set_alarm(self._flow_ends_ns)
-        self._next = news
+        self._next = snapshot
 
     def _take_role(self) -> Leading | None:
         """Lead only once a quorum follows and all inherited batches are committed (GN-1)."""
-        state, news = self.replica.state, self._next
-        if news.following != (following := following_of(state)):
-            self._next = news = replace(
-                news, following=following, format_level=state.table.format_level
+        state, snapshot = self.replica.state, self._next
+        if snapshot.following != (following := following_of(state)):
+            self._next = snapshot = replace(
+                snapshot, following=following, format_level=state.table.format_level
             )
-        if state.is_normal and news.begun_view != state.view:
-            self._next = news = replace(news, begun_view=state.view)
+        if state.is_normal and snapshot.begun_view != state.view:
+            self._next = snapshot = replace(snapshot, begun_view=state.view)
         is_primary = state.is_normal and state.is_primary and is_followed(state)
         if not is_primary or state.commit_op < state.barrier_op:
             return None
         assert state.head_op == state.barrier_op, "a batch was proposed before the engine led"
-        if self.passing.passes_on():
+        if self.handover_policy.hands_over_at_once():
             return None
         reign = Reign(state.view)
-        self._next = replace(news, reached=Reached(reign, Ticket(0), state.commit_op))
+        self._next = replace(snapshot, reached=ReignProgress(reign, Ticket(0), state.commit_op))
         self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
         return Leading(reign, OpNumber(state.head_op + 1))

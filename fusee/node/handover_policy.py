@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 HANDOVER_NS_MAX = 200_000_000
 """How long a handover waits for all proposed batches to commit."""
-PASS_NS = 10_000_000_000
+HANDOVER_INTERVAL_NS = 10_000_000_000
 """The least time between two automatic handovers, so that the primary role does not bounce."""
 HUNG_NS = 5_000_000_000
 """The disk counts as hung after blocking new batches for this long without progress (N-8)."""
@@ -20,13 +20,13 @@ HUNG_NS = 5_000_000_000
 class HandoverPolicy:
     """The handover decisions of one replica. Use it on the node's thread."""
 
-    def __init__(self, state: ReplicaState, watched: StatusTracker, clock: Clock) -> None:
+    def __init__(self, state: ReplicaState, tracker: StatusTracker, clock: Clock) -> None:
         self.target: tuple[int, int] | None = None
         """The successor's slot, and until when this primary first waits for its commits."""
         self._state = state
-        self._watched = watched
+        self._tracker = tracker
         self._clock = clock
-        self._passed_ns = -PASS_NS
+        self._handed_over_ns = -HANDOVER_INTERVAL_NS
         self._durable_op = state.durable_op
         self._disk_waited_ns: int | None = None
         """Since when the local disk has been stuck at `_durable_op` and has blocked new batches."""
@@ -41,7 +41,7 @@ class HandoverPolicy:
 
         def rank(slot: int) -> tuple[bool, bool, int, int]:
             ahead = (slot - state.view) % state.member_count
-            is_connected = slot in self._watched.connected
+            is_connected = slot in self._tracker.connected
             return is_connected, self._can_take_work(slot), state.durable.get(slot, 0), -ahead
 
         return max(state.others, key=rank, default=state.slot)
@@ -69,10 +69,10 @@ class HandoverPolicy:
         self.target = None
         return slot
 
-    def passes_on(self) -> bool:
+    def hands_over_at_once(self) -> bool:
         """Return whether this newly elected primary hands over at once, as a drained one does."""
-        is_unwilling = self._watched.is_drained and bool(self._state.others)
-        if self.target is None and is_unwilling and self._may_pass():
+        is_unwilling = self._tracker.is_drained and bool(self._state.others)
+        if self.target is None and is_unwilling and self._may_hand_over():
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None
 
@@ -81,7 +81,7 @@ class HandoverPolicy:
         self._state.is_store_stuck = is_stuck
 
     @property
-    def burden(self) -> str:
+    def health_problem(self) -> str:
         """Why this replica should not be the primary, or "" if it is healthy."""
         if self._state.is_full:
             return "the disk of this replica is nearly full"
@@ -94,19 +94,19 @@ class HandoverPolicy:
             return "the disk of this replica hangs"
         return ""
 
-    def fitter(self) -> int | None:
+    def healthier_successor(self) -> int | None:
         """Return the successor if this primary is unhealthy and a backup is not, else None.
 
-        It returns a successor at most once in `PASS_NS`.
+        It returns a successor at most once in `HANDOVER_INTERVAL_NS`.
         """
-        self._look_at_disk()
-        if not (self._watched.is_leading and self.burden):
+        self._track_disk_stall()
+        if not (self._tracker.is_leading and self.health_problem):
             return None
         slot = self.best()
-        is_better = slot in self._watched.connected and self._can_take_work(slot)
-        return slot if is_better and self._may_pass() else None
+        is_better = slot in self._tracker.connected and self._can_take_work(slot)
+        return slot if is_better and self._may_hand_over() else None
 
-    def _look_at_disk(self) -> None:
+    def _track_disk_stall(self) -> None:
         """Track how long the disk has stalled. A hung write raises no error and stops no
         heartbeat."""
         state = self._state
@@ -116,10 +116,10 @@ class HandoverPolicy:
         elif self._disk_waited_ns is None:
             self._disk_waited_ns = self._clock.monotonic_ns()
 
-    def _may_pass(self) -> bool:
+    def _may_hand_over(self) -> bool:
         """Return whether an automatic handover is allowed now, and if so, record its time."""
         now_ns = self._clock.monotonic_ns()
-        if now_ns < self._passed_ns + PASS_NS:
+        if now_ns < self._handed_over_ns + HANDOVER_INTERVAL_NS:
             return False
-        self._passed_ns = now_ns
+        self._handed_over_ns = now_ns
         return True

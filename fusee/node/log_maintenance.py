@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 SEAL_NS: Final = 50_000_000
 """How long the log must be idle before it is sealed."""
 LOGGER = logger("fusee.node")
-LOOK_NS: Final = 1_000_000_000
+SCRUB_INTERVAL_NS: Final = 1_000_000_000
 """The interval between reads. It covers the longest log, 4 GiB, within a day."""
 
 
@@ -37,7 +37,7 @@ class IdleSealer:
         """When to seal the log if nothing more is written."""
         return self.wrote_ns + SEAL_NS if self._storage.wants_seal else FOREVER_NS
 
-    def look(self, now_ns: int) -> None:
+    def tick(self, now_ns: int) -> None:
         """Seal the log if that is due. Call on every tick."""
         if now_ns >= self.due_ns:
             self.wrote_ns = now_ns
@@ -56,28 +56,28 @@ class LogScrubber:
         self._replica = replica
         self._next_op = 0
         self.due_ns = 0
-        self._is_told = False
+        self._is_logged = False
 
-    def look(self, now_ns: int) -> Ready:
+    def tick(self, now_ns: int) -> Ready:
         """Read the next part if that is due, and start repairing any damage."""
         if now_ns < self.due_ns:
             return Ready()
-        self.due_ns = now_ns + LOOK_NS
+        self.due_ns = now_ns + SCRUB_INTERVAL_NS
         self._next_op, lost = self._storage.look_through(self._next_op)
-        self._is_told = self._is_told and lost is not None
-        return self._mend(lost, now_ns)
+        self._is_logged = self._is_logged and lost is not None
+        return self._repair(lost, now_ns)
 
-    def look_at(self, op: int, now_ns: int) -> Ready:
+    def check_batch(self, op: int, now_ns: int) -> Ready:
         """Check for damage at a batch that the engine needs and the disk did not return."""
         if op <= self._replica.state.checkpoints.own.op:
             return Ready()  # A checkpoint covers the batch, so the engine gets a new store.
-        return self._mend(self._storage.look_through(op)[1], now_ns)
+        return self._repair(self._storage.look_through(op)[1], now_ns)
 
-    def _mend(self, lost: BatchId | None, now_ns: int) -> Ready:
+    def _repair(self, lost: BatchId | None, now_ns: int) -> Ready:
         if lost is None:
             return Ready()
-        if not self._is_told:
-            self._is_told = True
+        if not self._is_logged:
+            self._is_logged = True
             LOGGER.warning(
                 "batch %d of the log, and perhaps others, can no longer be read because the disk"
                 " is damaged. They will be rewritten from memory or from another replica",

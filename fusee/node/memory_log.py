@@ -24,15 +24,15 @@ class MemoryLog:
     def __init__(self, store: RunIndex | None = None) -> None:
         """Without a store nothing is kept."""
         self._store = store
-        self._lacking: deque[Batch] = deque()
+        self._unapplied: deque[Batch] = deque()
 
     def submit(
         self, batch: Batch, durable_op: int, on_done: Callable[[BaseException | None], None]
     ) -> None:
         """Accept a batch, and report it as written at once."""
         if self._store is not None:
-            self._let_go(self._store.applied_op)
-            self._lacking.append(batch)
+            self._drop_applied(self._store.applied_op)
+            self._unapplied.append(batch)
         on_done(None)
 
     def submit_seal(self, durable_op: int, on_done: Callable[[BaseException | None], None]) -> bool:
@@ -44,16 +44,16 @@ class MemoryLog:
         """Return batches that the run store has not applied yet. It is the only reader."""
         found: list[Batch] = []
         if self._store is not None:
-            self._let_go(self._store.applied_op)
-        if self._lacking:
-            for batch in islice(self._lacking, from_op - self._lacking[0].op, None):
+            self._drop_applied(self._store.applied_op)
+        if self._unapplied:
+            for batch in islice(self._unapplied, from_op - self._unapplied[0].op, None):
                 bytes_max -= len(batch.data)
                 if found and bytes_max < 0:
                     break
                 found.append(batch)
         return found
 
-    def _let_go(self, applied_op: int) -> None:
-        lacking = self._lacking
-        while lacking and lacking[0].op <= applied_op:
-            lacking.popleft()
+    def _drop_applied(self, applied_op: int) -> None:
+        unapplied = self._unapplied
+        while unapplied and unapplied[0].op <= applied_op:
+            unapplied.popleft()

@@ -23,7 +23,7 @@ from threading import Thread
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.io.host.background import SerialExecutor
-from fusee.io.host.gil import SHORT_SWITCHES
+from fusee.io.host.gil import SWITCH_INTERVAL
 from fusee.io.host.wakeup import Wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
@@ -92,7 +92,7 @@ class OpenedLog(Protocol):
         """Measure the writes from now on."""
         ...
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Run periodic maintenance. Call on every tick. Raises the error that stopped the log."""
         ...
 
@@ -116,54 +116,54 @@ class NodeThread:
         self,
         me: LocalIdentity,
         open_log: Callable[[Wake], OpenedLog],
-        surroundings: Environment,
+        environment: Environment,
         wake_engine: Wake,
         tls: Tls | None = None,
         *,
-        shelf: CheckpointStore | None = None,
+        checkpoints: CheckpointStore | None = None,
         history_file: HistoryFile | None = None,
         short_switches: bool = True,
         loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
         """`open_log` is called on the node's thread, with the function that wakes that thread.
 
-        `shelf` holds this replica's checkpoints, and is None if the log is never trimmed.
+        `checkpoints` holds this replica's checkpoints, and is None if the log is never trimmed.
         `history_file` keeps the view history across restarts; None keeps it in memory only.
         `short_switches` shortens the thread switch interval of the whole process. `loop` is the
         node's event loop; by default a new one is created.
         """
         self._me = me
         self._open_log = open_log
-        self._surroundings = surroundings
+        self._environment = environment
         self._tls = tls
-        self._shelf = shelf
+        self._checkpoints = checkpoints
         self._history_file = history_file
         self._is_history_unsaved = False
         self._wake_engine = wake_engine
-        self._up = Wakeup(wake_engine, self._tell)
-        self._on_news: Callable[[NodeSnapshot], None] = _nobody
+        self._up = Wakeup(wake_engine, self._deliver_snapshot)
+        self._on_snapshot: Callable[[NodeSnapshot], None] = _ignore_snapshot
         self._loop = loop or new_loop()
         self._wake = wake_loop(self._loop)
         self._down = Wakeup(self._wake, self._take)
         self.calls = RpcTransport(me.group_id, wake_engine, self._wake)
         """Carries forwarded calls between the engines of the group."""
-        self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, surroundings.clock)
-        self._units: deque[AppendRequest] = deque()
-        self._question = 0
+        self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, environment.clock)
+        self._appends: deque[AppendRequest] = deque()
+        self._confirm_token = 0
         self._wanted_op: OpNumber | None = None
         self._is_over = asyncio.Event()
         self._log: OpenedLog
-        self._errands: SerialExecutor
+        self._checkpoint_jobs: SerialExecutor
         self._peers: Peers
         self._clocks: ClockWatch
         self._reporter: ChangeReporter
-        self._history_writer = SerialExecutor(surroundings.run_apart, self._wake, "fusee-history")
+        self._history_writer = SerialExecutor(environment.run_apart, self._wake, "fusee-history")
         self._leads = False
         self._measurements: Measurements | None = None
         self._opened: Future[int] = Future()
         self._thread: Thread | None = None
         self._short_switches = short_switches
-        self._alarm = Alarm(self._loop, surroundings.clock, self._on_alarm)
+        self._alarm = Alarm(self._loop, environment.clock, self._on_alarm)
         self._hangs = False
         """Whether a write was still hanging when the log was closed."""
 
@@ -179,16 +179,16 @@ class NodeThread:
         thread.start()  # If this raises, `close` has no thread to stop.
         self._thread = thread
         if self._short_switches:
-            SHORT_SWITCHES.hold()
+            SWITCH_INTERVAL.hold()
         return await asyncio.wrap_future(self._opened)
 
     def call(self, addresses: Mapping[int, tuple[str, int]]) -> None:
         """Maintain connections to these members, given by slot."""
         self._wake(lambda: self._peers.call(addresses))
 
-    def attach(self, on_news: Callable[[NodeSnapshot], None]) -> None:
+    def attach(self, on_snapshot: Callable[[NodeSnapshot], None]) -> None:
         """Set the callback that receives snapshots on the engine's thread."""
-        self._on_news = on_news
+        self._on_snapshot = on_snapshot
         self._up.ring()
 
     def measure(self, measurements: Measurements) -> None:
@@ -207,18 +207,20 @@ class NodeThread:
         if thread is None:
             self._loop.close()
             return True
-        self._on_news = _nobody  # The engine need not hear of a stop that it asked for.
+        self._on_snapshot = (
+            _ignore_snapshot  # The engine need not hear of a stop that it asked for.
+        )
         if self._short_switches:
             self._short_switches = False
-            SHORT_SWITCHES.release()
+            SWITCH_INTERVAL.release()
         self._wake(self._is_over.set)
         thread.join(timeout_s)
         return not (thread.is_alive() or self._hangs)
 
     @property
-    def news(self) -> NodeSnapshot:
+    def snapshot(self) -> NodeSnapshot:
         """The node's newest snapshot."""
-        return self.node.news
+        return self.node.snapshot
 
     @property
     def reports(self) -> tuple[str, ...]:
@@ -227,7 +229,7 @@ class NodeThread:
 
     def status(self) -> NodeStatus:
         """Return the status for operators. This works even while the node's thread hangs."""
-        return self.node.watched.status()
+        return self.node.tracker.status()
 
     def has_others(self) -> bool:
         """Return whether the group currently has more than one voter."""
@@ -235,7 +237,7 @@ class NodeThread:
 
     def history(self) -> tuple[ViewChange, ...]:
         """Return the latest views that began on this replica, the oldest first."""
-        return self.node.watched.history
+        return self.node.tracker.history
 
     # ------------------------------------------------------------ NodeHandle
 
@@ -254,14 +256,14 @@ class NodeThread:
         """The committed batches that are in memory."""
         return self.node.decided
 
-    def order(self, unit: AppendRequest) -> None:
+    def order(self, request: AppendRequest) -> None:
         """Queue records. The engine bounds the queue by `STOP_STEPS_BYTES` of uncommitted data."""
-        self._units.append(unit)
+        self._appends.append(request)
         self._down.ring()
 
     def confirm(self, token: int) -> None:
         """Ask a quorum whether this node is still the primary."""
-        self._question = token
+        self._confirm_token = token
         self._down.ring()
 
     def load(self, from_op: OpNumber) -> None:
@@ -291,14 +293,14 @@ class NodeThread:
 
     def note_stuck(self, is_stuck: bool) -> None:
         """Report whether the run store is stuck and blocks new work (GN-10)."""
-        self._wake(lambda: self.node.passing.note_stuck(is_stuck))
+        self._wake(lambda: self.node.handover_policy.note_stuck(is_stuck))
 
     def stop(self, error: BaseException | None) -> None:
         """Stop the node permanently."""
         self._wake(lambda: self.node.stop(error))
 
-    def _tell(self) -> None:
-        self._on_news(self.node.news)
+    def _deliver_snapshot(self) -> None:
+        self._on_snapshot(self.node.snapshot)
 
     # ------------------------------------------------------------ the node's thread
 
@@ -306,46 +308,46 @@ class NodeThread:
         # A caller that cancels `open` must call `close`.
         self._opened.set_running_or_notify_cancel()
         try:
-            self._loop.run_until_complete(self._live(host, port))
+            self._loop.run_until_complete(self._run_node(host, port))
         except BaseException as error:
-            self._broke_off(error)
+            self._on_thread_error(error)
         finally:
             self._loop.close()
 
-    def _broke_off(self, error: BaseException) -> None:
+    def _on_thread_error(self, error: BaseException) -> None:
         if self._opened.done():
             self.node.stop(error)
         else:
             self._opened.set_exception(error)
 
-    async def _live(self, host: str, port: int) -> None:
+    async def _run_node(self, host: str, port: int) -> None:
         opened = self._log = self._open_log(self._wake)
         try:
             self.node = self._node_class(
                 opened.state,
                 opened.storage,
-                self._surroundings.clock,
+                self._environment.clock,
                 self._publish,
                 self._alarm.set,
             )
             self._clocks = ClockWatch(opened.state)
             self._reporter = ChangeReporter(opened.state)
             if self._history_file is not None:
-                self.node.watched.saved_views = self._history_file.load()
-            if self._shelf is not None:
-                self._serve(self._shelf)
+                self.node.tracker.saved_views = self._history_file.load()
+            if self._checkpoints is not None:
+                self._serve(self._checkpoints)
             self.handovers = HandoverBridge(self.node, self._wake_engine, self._wake)
-            desk = AdminHandler(self._me, self.node, self.handovers)
-            self.requests = desk.requests
+            handler = AdminHandler(self._me, self.node, self.handovers)
+            self.requests = handler.requests
             self._peers = Peers(
                 self._me,
                 self.node,
-                self._surroundings.random,
+                self._environment.random,
                 self._tls,
-                desk=desk,
-                lines=self.calls,
+                handler=handler,
+                rpc=self.calls,
             )
-            self.node.watched.refused = self._peers.refused
+            self.node.tracker.refused = self._peers.refused
             try:
                 bound = await self._peers.listen(host, port)
                 self._opened.set_result(bound)
@@ -358,9 +360,9 @@ class NodeThread:
                 self._report_views()
                 self._history_writer.close()
                 self._save_history()
-                if self._shelf is not None:
-                    self._shelf.close()
-                    self._errands.close()
+                if self._checkpoints is not None:
+                    self._checkpoints.close()
+                    self._checkpoint_jobs.close()
             self.node.stop(None)  # Ignore whatever the log reports while it closes.
         finally:
             self._hangs = not opened.close()
@@ -369,28 +371,30 @@ class NodeThread:
         """Join the group. The node sets its alarm from now on."""
         self.node.start(transport)
 
-    def _serve(self, shelf: CheckpointStore) -> None:
+    def _serve(self, checkpoints: CheckpointStore) -> None:
         """Enable checkpoint transfers to and from this replica."""
         node, wake = self.node, self._wake
-        self._errands = SerialExecutor(self._surroundings.run_apart, wake, "fusee-checkpoints")
+        self._checkpoint_jobs = SerialExecutor(
+            self._environment.run_apart, wake, "fusee-checkpoints"
+        )
         node.store = CheckpointWorker(
-            shelf, self._errands.add, wake, node.on_store, node.on_failure
+            checkpoints, self._checkpoint_jobs.add, wake, node.on_store, node.on_failure
         )
 
-    def _publish(self, news: NodeSnapshot) -> None:
-        if news.stopped is not None:
+    def _publish(self, snapshot: NodeSnapshot) -> None:
+        if snapshot.stopped is not None:
             self._is_over.set()
-        elif self._leads != (news.leading is not None):
+        elif self._leads != (snapshot.leading is not None):
             self._leads = not self._leads
             self._log.lead(leads=self._leads)
         self._up.ring()
 
     def _take(self) -> None:
-        while self._units:
-            self.node.order(self._units.popleft())
-        question, self._question = self._question, 0
-        if question:
-            self.node.confirm(question)
+        while self._appends:
+            self.node.order(self._appends.popleft())
+        token, self._confirm_token = self._confirm_token, 0
+        if token:
+            self.node.confirm(token)
         wanted_op, self._wanted_op = self._wanted_op, None
         if wanted_op is not None:
             self.node.load(wanted_op)
@@ -406,23 +410,23 @@ class NodeThread:
 
     def _do_chores(self) -> None:
         """Do the periodic work that can wait for a tick."""
-        clock = self._surroundings.clock
-        self._clocks.look(clock.monotonic_ns())
+        clock = self._environment.clock
+        self._clocks.tick(clock.monotonic_ns())
         self._report_views()
         self._reporter.check_quorum(clock.monotonic_ns())
         if self._tls is not None:
-            self._tls.look(clock.wall_us() / 1e6)
-            self._peers.look()
-        self.handovers.look()
-        self._log.look()
+            self._tls.tick(clock.wall_us() / 1e6)
+            self._peers.tick()
+        self.handovers.tick()
+        self._log.tick()
 
     def _report_views(self) -> None:
         """Log and save the views that have begun. A tick does this, so no failover waits for it."""
-        watched = self.node.watched
-        if not watched.unreported_views:
+        tracker = self.node.tracker
+        if not tracker.unreported_views:
             return
-        while watched.unreported_views:
-            change = watched.unreported_views.popleft()
+        while tracker.unreported_views:
+            change = tracker.unreported_views.popleft()
             self._reporter.report_view(change)
             if self._measurements is not None and change.cause is not Cause.STARTED:
                 self._measurements.view_change_duration.observe(change.took_ms / 1000)
@@ -434,7 +438,7 @@ class NodeThread:
         """Any thread: write the newest history, unless that has been done."""
         if self._history_file is not None and self._is_history_unsaved:
             self._is_history_unsaved = False
-            self._history_file.save(self.node.watched.history)
+            self._history_file.save(self.node.tracker.history)
 
 
 def new_loop() -> asyncio.AbstractEventLoop:
@@ -446,5 +450,5 @@ def new_loop() -> asyncio.AbstractEventLoop:
     return asyncio.new_event_loop()
 
 
-def _nobody(news: NodeSnapshot) -> None:
+def _ignore_snapshot(snapshot: NodeSnapshot) -> None:
     """Ignore a snapshot while no engine is attached. An engine gets the newest when it attaches."""

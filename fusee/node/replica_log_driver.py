@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.log.segment import SegmentSizes
 
 
-def _submitter_beside(device: Device, wake: Wake, clock: Clock) -> Submitter:
+def _idle_owner_submitter(device: Device, wake: Wake, clock: Clock) -> Submitter:
     """Return a submitter for an owner that sleeps in its loop while a write is in flight."""
     return Submitter(device, wake, clock, is_owner_busy=False)
 
@@ -37,12 +37,12 @@ class ReplicaLogDriver:
     def __init__(
         self,
         device: Device,
-        surroundings: Environment,
+        environment: Environment,
         wake: Wake,
         on_space: Callable[[bool], None],
         *,
         sizes: SegmentSizes | None = None,
-        make_submitter: MakeSubmitter = _submitter_beside,
+        make_submitter: MakeSubmitter = _idle_owner_submitter,
         reads_ahead: bool = True,
         limits: Limits | None = None,
     ) -> None:
@@ -51,7 +51,7 @@ class ReplicaLogDriver:
         Raises `DirectoryRefused`, `AcknowledgedDataLost` and OSError.
         """
         self._device = device
-        self._submitter = make_submitter(device, wake, surroundings.clock)
+        self._submitter = make_submitter(device, wake, environment.clock)
         limits = limits or Limits()
         opened = open_replica_log(
             device,
@@ -59,34 +59,34 @@ class ReplicaLogDriver:
             sizes=sizes,
             kept_batches=limits.kept_batches,
             reads_ahead=reads_ahead,
-            life=surroundings.entropy(8),
+            life=environment.entropy(8),
         )
         self.reports = opened.reports
         self.storage = opened.log
-        self.state = opened.replica_state(surroundings.timing or ProtocolTiming(), limits)
+        self.state = opened.replica_state(environment.timing or ProtocolTiming(), limits)
         self._on_space = on_space
-        self._upkeep = LogMaintenance(
+        self._maintenance = LogMaintenance(
             opened.log,
             asyncio.get_running_loop(),
-            surroundings,
+            environment,
             wake,
-            _told_by_look,
-            self._tell_space,
+            _raise_on_next_tick,
+            self._report_space,
         )
 
-    def _tell_space(self, is_low: bool) -> None:
+    def _report_space(self, is_low: bool) -> None:
         if is_low != self.state.is_full:
             self.state.is_full = is_low
             self.state.is_steady = False  # A replica with a full disk trims more of its log.
         self._on_space(is_low)
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Create the next segment if it is due. Raises the error that stopped the log."""
         # An internal write, such as a superblock update, has no callback to report its failure.
         failure = self.storage.failed
         if failure is not None:
             raise failure
-        self._upkeep.look()
+        self._maintenance.tick()
 
     def lead(self, *, leads: bool) -> None:
         """Record whether this replica is the primary."""
@@ -98,7 +98,7 @@ class ReplicaLogDriver:
 
     def close(self) -> bool:
         """Close the log. Return False if a hung write keeps the device open."""
-        self._upkeep.close()
+        self._maintenance.close()
         # Fail the log first, so that no queued write starts when the current one completes.
         self.storage.fail(EngineStopped("the log is closed"))
         is_released = self._submitter.close()
@@ -107,5 +107,5 @@ class ReplicaLogDriver:
         return is_released
 
 
-def _told_by_look(_: BaseException) -> None:
+def _raise_on_next_tick(_: BaseException) -> None:
     """Do nothing. The log keeps its error, and the next tick raises it."""

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.engine.commit_log import Role
     from fusee.log.batch import Batch
-    from fusee.node.channel import NodeHandle, NodeSnapshot, Reached
+    from fusee.node.channel import NodeHandle, NodeSnapshot, ReignProgress
 
 AtomicGroup = list[tuple[ShardId, bytes]]
 """The records appended under one ticket, in the form that `append_together` accepts."""
@@ -48,31 +48,31 @@ class ReplicatedCommitLog(CommitLogBase):
     needs_seal = False
     """Always False, because the node seals the replica's log."""
 
-    def __init__(self, below: NodeHandle, news: NodeSnapshot, clock: Clock) -> None:
-        super().__init__(GroupClock(below, clock), news.ts_us)
-        self.role: Role = news.following
-        self.format_level = news.format_level
+    def __init__(self, node: NodeHandle, snapshot: NodeSnapshot, clock: Clock) -> None:
+        super().__init__(GroupClock(node, clock), snapshot.ts_us)
+        self.role: Role = snapshot.following
+        self.format_level = snapshot.format_level
         self.reign = Reign(-1)
         """The reign that the tickets belong to, ended or not."""
-        self.committed_op = news.reached.committed_op
+        self.committed_op = snapshot.reached.committed_op
         """The batch that holds the ticket `committed`, or the last batch that the reign inherited.
 
         When the reign ends, the engine continues reading after this batch.
         """
         self._followed: Following | None = None
         """The last backup role that was reported to the engine."""
-        self._below = below
-        self._news = news
+        self._node = node
+        self._snapshot = snapshot
         self._handed: deque[tuple[Ticket, int, list[tuple[Ticket, ShardId, bytes]]]] = deque()
         """The uncommitted requests, each with its last ticket, its size and its groups."""
         self._undecided: list[AtomicGroup] = []
-        self._asked: deque[tuple[int, Callable[[bool], object]]] = deque()
-        self._questions = 0
+        self._confirmations: deque[tuple[int, Callable[[bool], object]]] = deque()
+        self._confirm_token = 0
         self._on_begun: Callable[[], object] | None = None
         """Called when the view after a handover has begun."""
-        self._on_role: Callable[[Leading | Following], None] = _nobody_follows
-        self._on_decided: Callable[[OpNumber], None] = _nobody_follows
-        self._shut()
+        self._on_role: Callable[[Leading | Following], None] = _no_listener
+        self._on_decided: Callable[[OpNumber], None] = _no_listener
+        self._refuse_appends()
 
     def follow(
         self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
@@ -81,7 +81,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self._on_role = on_role
         self._on_decided = on_decided
 
-    def _shut(self) -> None:
+    def _refuse_appends(self) -> None:
         """Refuse further appends, because only a primary may append."""
         self._use(Tickets())
         self.append = _refuse
@@ -91,18 +91,18 @@ class ReplicatedCommitLog(CommitLogBase):
     @property
     def may_act_until_ns(self) -> int:
         """The monotonic time until which this primary may start steps, or 0 on a backup."""
-        reign, until_ns = self._below.may_act
+        reign, until_ns = self._node.may_act
         return until_ns if reign == self.reign and isinstance(self.role, Leading) else 0
 
     @property
     def whole_op(self) -> OpNumber:
         """The last committed op that is on the local disk."""
-        return self._news.whole_op
+        return self._snapshot.whole_op
 
     def weigh(self, arrived_bytes: int = 0) -> None:
         """Recompute the backpressure. While the node is halted, all work is held back."""
         super().weigh(arrived_bytes)
-        if self._news.is_halted:
+        if self._snapshot.is_halted:
             self.pressure = Pressure.STOP_STEPS
 
     def read(self, from_op: OpNumber, bytes_max: int) -> list[Batch]:
@@ -111,9 +111,9 @@ class ReplicatedCommitLog(CommitLogBase):
         After a cache miss this returns nothing and starts a disk read. `on_decided` is called again
         when the batches are loaded.
         """
-        found = self._below.decided.read(from_op, self._news.decided_op, bytes_max)
-        if not found and from_op <= self._news.decided_op:
-            self._below.load(from_op)
+        found = self._node.decided.read(from_op, self._snapshot.decided_op, bytes_max)
+        if not found and from_op <= self._snapshot.decided_op:
+            self._node.load(from_op)
         return found
 
     def take_undecided(self) -> list[AtomicGroup]:
@@ -133,11 +133,11 @@ class ReplicatedCommitLog(CommitLogBase):
         if not isinstance(self.role, Leading):
             then(False)
             return
-        if len(self._asked) >= WAITING_CALLS_MAX:
+        if len(self._confirmations) >= WAITING_CALLS_MAX:
             raise Overloaded("too many reads are waiting for a quorum; retry later")
-        self._questions += 1
-        self._asked.append((self._questions, then))
-        self._below.confirm(self._questions)
+        self._confirm_token += 1
+        self._confirmations.append((self._confirm_token, then))
+        self._node.confirm(self._confirm_token)
 
     def hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
         """Hand over to a member, or with None to the best successor.
@@ -145,7 +145,7 @@ class ReplicatedCommitLog(CommitLogBase):
         `then` is called when a later view has begun on this node.
         """
         self._on_begun = then
-        self._below.hand_over(slot)
+        self._node.hand_over(slot)
 
     # ------------------------------------------------------------ called by the runtime
 
@@ -170,14 +170,14 @@ class ReplicatedCommitLog(CommitLogBase):
         self.batches_written += 1
         self.bytes_flushed += size_bytes
         self._handed.append((tickets.appended, size_bytes, groups))
-        self._below.order(AppendRequest(self.reign, groups, size_bytes, self.recent_us))
+        self._node.order(AppendRequest(self.reign, groups, size_bytes, self.recent_us))
         return True
 
     def mark(self) -> bool:
         """Request a checkpoint mark (RS-9). Return False if this node is not the primary."""
         if not isinstance(self.role, Leading):
             return False
-        self._below.mark(self.now_us())
+        self._node.mark(self.now_us())
         return True
 
     def seal_if_idle(self) -> bool:
@@ -186,43 +186,45 @@ class ReplicatedCommitLog(CommitLogBase):
 
     def stop(self, reason: BaseException | None) -> None:
         """Stop the log and its node permanently."""
-        self._below.stop(reason)
+        self._node.stop(reason)
         self._end(Stopped(reason))
 
     # ------------------------------------------------------------ snapshots
 
-    def hear(self, news: NodeSnapshot) -> None:
+    def on_snapshot(self, snapshot: NodeSnapshot) -> None:
         """Apply a new snapshot: report commits first and then role changes, each once (GN-3)."""
         if self.stopped is not None:
             return
-        before, self._news = self._news, news
-        for reached in (news.before, news.reached):
+        before, self._snapshot = self._snapshot, snapshot
+        for reached in (snapshot.before, snapshot.reached):
             if reached.reign == self.reign and isinstance(self.role, Leading):
                 self._commit(reached)
         # A confirmation in a later reign does not prove this reign's run table current (Q-1).
-        is_ours = news.leading is not None and news.leading.reign == self.reign
-        while is_ours and self._asked and self._asked[0][0] <= news.confirmed:
-            self._asked.popleft()[1](True)
-        if news.stopped is not None:
-            self._end(news.stopped)
+        is_ours = snapshot.leading is not None and snapshot.leading.reign == self.reign
+        while is_ours and self._confirmations and self._confirmations[0][0] <= snapshot.confirmed:
+            self._confirmations.popleft()[1](True)
+        if snapshot.stopped is not None:
+            self._end(snapshot.stopped)
             return
-        self.recent_us = max(self.recent_us, news.ts_us)
-        has_begun = news.leading is None and news.begun_view > before.begun_view
-        if news.following != self._followed or has_begun:
-            self._fall_back(news.following)  # Reported again once the view has begun (GN-9).
-        if news.leading is not None and news.leading != self.role:
-            self._lead(news.leading)
-        if self._on_begun is not None and news.begun_view > self.reign:
+        self.recent_us = max(self.recent_us, snapshot.ts_us)
+        has_begun = snapshot.leading is None and snapshot.begun_view > before.begun_view
+        if snapshot.following != self._followed or has_begun:
+            self._become_backup(
+                snapshot.following
+            )  # Reported again once the view has begun (GN-9).
+        if snapshot.leading is not None and snapshot.leading != self.role:
+            self._lead(snapshot.leading)
+        if self._on_begun is not None and snapshot.begun_view > self.reign:
             begun, self._on_begun = self._on_begun, None
             begun()
-        is_more = news.decided_op > before.decided_op or news.whole_op > before.whole_op
-        if is_more or news.loads > before.loads:
-            self._on_decided(news.decided_op)
-        if news.is_halted != before.is_halted or news.renewals != before.renewals:
+        is_more = snapshot.decided_op > before.decided_op or snapshot.whole_op > before.whole_op
+        if is_more or snapshot.loads > before.loads:
+            self._on_decided(snapshot.decided_op)
+        if snapshot.is_halted != before.is_halted or snapshot.renewals != before.renewals:
             self.weigh()
             self._on_room()
 
-    def _commit(self, reached: Reached) -> None:
+    def _commit(self, reached: ReignProgress) -> None:
         tickets = self.tickets
         self.committed_op = reached.committed_op
         if reached.committed <= tickets.committed:
@@ -237,10 +239,10 @@ class ReplicatedCommitLog(CommitLogBase):
         if was_pressed:
             self._on_room()
 
-    def _fall_back(self, role: Following) -> None:
+    def _become_backup(self, role: Following) -> None:
         if isinstance(self.role, Leading):
             self._leave()
-        self.format_level = self._news.format_level
+        self.format_level = self._snapshot.format_level
         self.role = self._followed = role
         self._on_role(role)
 
@@ -253,8 +255,8 @@ class ReplicatedCommitLog(CommitLogBase):
             for _, together in groupby(open_groups, key=lambda group: group[0])
         ]
         self._handed.clear()
-        self._shut()
-        asked, self._asked = self._asked, deque()
+        self._refuse_appends()
+        asked, self._confirmations = self._confirmations, deque()
         for _, then in asked:
             then(False)
 
@@ -263,7 +265,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self.committed_op = OpNumber(role.start_op - 1)
         self._undecided = []
         # Discard any time that this replica took from its own clock as a backup.
-        self.recent_us = self._news.ts_us
+        self.recent_us = self._snapshot.ts_us
         self._use(Tickets())
         self.weigh()
         self._on_role(role)
@@ -284,5 +286,5 @@ def _refuse(shard: ShardId, group: bytes) -> NoReturn:
     raise AssertionError("only the engine of a primary appends")
 
 
-def _nobody_follows(_: object) -> None:
+def _no_listener(_: object) -> None:
     raise AssertionError("the node reported a role or commit before its engine was listening")

@@ -64,7 +64,7 @@ class StatusTracker:
         self._faults = 0
         """The number of member faults known at the last update."""
 
-    def look(self, cause: Cause) -> None:
+    def update(self, cause: Cause) -> None:
         """Record a view that has ended or begun. `cause` classifies the input just handled."""
         state = self._state
         if state.repaired != self._repaired:
@@ -73,11 +73,11 @@ class StatusTracker:
             self._began_damaged = False
             LOGGER.warning("the damaged batches were repaired, and the log is whole again")
         if len(state.faults) != self._faults:
-            self._tell_faults()
+            self._log_faults()
         if state.checkpoints.disputed_op != self._disputed_op:
-            self._tell_dispute(state.checkpoints.disputed_op)
+            self._log_dispute(state.checkpoints.disputed_op)
         if state.view == self._begun_view and state.is_normal:
-            self._look_at_doubt(state, cause)
+            self._track_suspicion(state, cause)
         elif self._begun_view >= 0 and not state.is_normal:
             self._left_view, self._begun_view = self._begun_view, -1
             self._left_ns = self._clock.monotonic_ns()
@@ -85,7 +85,7 @@ class StatusTracker:
         elif state.is_normal:
             self._begin(state, cause)
 
-    def _look_at_doubt(self, state: ReplicaState, cause: Cause) -> None:
+    def _track_suspicion(self, state: ReplicaState, cause: Cause) -> None:
         """Record why this replica wants a view change, as the cause of one that may follow."""
         if not asks(state, state.slot, self._clock.monotonic_ns()):
             if self._why is not None:  # No view change followed, so forget this cause.
@@ -115,7 +115,7 @@ class StatusTracker:
         self.unreported_views.append(self._views[-1])
         self._begun_view, self._why, self.asked_by = state.view, None, ""
 
-    def _tell_dispute(self, op: int) -> None:
+    def _log_dispute(self, op: int) -> None:
         """Log differing run stores once, although they differ again at every later mark (C-18)."""
         if not self._disputed_op:
             LOGGER.error(
@@ -125,7 +125,7 @@ class StatusTracker:
             )
         self._disputed_op = op
 
-    def _tell_faults(self) -> None:
+    def _log_faults(self) -> None:
         state = self._state
         if len(state.faults) > self._faults:
             for row in state.table.members:

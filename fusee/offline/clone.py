@@ -49,17 +49,17 @@ class CloneResult(msgspec.Struct, frozen=True):
     group_id: bytes
 
 
-def cover(source: Path, remains: ReadOnlyLog) -> ReadOnlyLog:
+def cover(source: Path, replica_log: ReadOnlyLog) -> ReadOnlyLog:
     """Mark the batches that the run store holds as covered, so that their damage is harmless."""
-    if remains.begin.op and remains.log.damaged:
+    if replica_log.begin.op and replica_log.log.damaged:
         with (
             suppress(DirectoryRefused),
-            closing(open_copy(source, remains.superblock, remains.begin.op)) as store,
+            closing(open_copy(source, replica_log.superblock, replica_log.begin.op)) as store,
         ):
             state = store.state
-            if not doubt(state, remains.hash_of(state.applied_op)):
-                remains.log.cover(state.applied_op)
-    return remains
+            if not doubt(state, replica_log.hash_of(state.applied_op)):
+                replica_log.log.cover(state.applied_op)
+    return replica_log
 
 
 def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> CloneResult:

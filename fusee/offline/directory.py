@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 T = TypeVar("T")
-LOOKS_MAX = 5
+ATTEMPTS_MAX = 5
 
 
 class NoFuseeDirectory(DirectoryRefused):
@@ -61,7 +61,7 @@ def check_directory(path: Path) -> None:
         raise _refusal(path, error) from error
 
 
-def look_at(path: Path, look: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
+def look_at(path: Path, read: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
     """Call a function with a directory's device and superblock copies, and return its result.
 
     If a running engine's writes make the function fail, it is called again. Raises
@@ -69,17 +69,21 @@ def look_at(path: Path, look: Callable[[FileDevice, Sequence[bytes | None]], T])
     an engine opened the directory meanwhile, which invalidates everything that was read.
     """
     device = _device_of(path)
-    problem, looks = "", 0
+    problem, attempts = "", 0
     try:
         while True:
-            looks += 1
+            attempts += 1
             copies = _copies(path, device)
             try:
-                found = look(device, copies)
+                found = read(device, copies)
             except (EngineError, OSError) as error:
                 _check_unopened(path, device, copies)
                 # Retry: a running engine may have been writing or recycling that segment.
-                if looks < LOOKS_MAX and str(error) != problem and find_holder(path) is not None:
+                if (
+                    attempts < ATTEMPTS_MAX
+                    and str(error) != problem
+                    and find_holder(path) is not None
+                ):
                     problem = str(error)
                     continue
                 if isinstance(error, OSError):

@@ -79,7 +79,7 @@ class SimNode(NodeThread):
     def __init__(
         self, process: ReplicaProcess, *args: Any, shelf: CheckpointStore, loop: ThreadLoop
     ) -> None:
-        super().__init__(*args, shelf=shelf, short_switches=False, loop=loop)
+        super().__init__(*args, checkpoints=shelf, short_switches=False, loop=loop)
         self._process = process
         self._main: asyncio.Task[None]
 
@@ -90,9 +90,9 @@ class SimNode(NodeThread):
 
     async def _begin(self, host: str, port: int) -> None:
         try:
-            await self._live(host, port)
+            await self._run_node(host, port)
         except BaseException as error:
-            self._broke_off(error)
+            self._on_thread_error(error)
 
     def close(self, timeout_s: float = 0.0) -> bool:
         """Do now what the thread would be waited for."""
@@ -217,7 +217,7 @@ class ReplicaProcess(StoreProcess):
         store = ReplicaStore(world.stores, superblock, wake)
         loop = self.node_loop = self._thread_loop(NodeLoop, _nothing)
         node = self.node = SimNode(
-            self, me, open_log, surroundings, wake, shelf=store.shelf, loop=loop
+            self, me, open_log, surroundings, wake, checkpoints=store.shelf, loop=loop
         )
         await open_node(node, store, me, cluster)
         mark_bytes = world.settings.sizes.kept_bytes // 2

@@ -183,14 +183,14 @@ class Member:
         late_ns = self.world.now_ns - self.missed_ns if self.missed_ns else 0
         self.missed_ns = 0
         self._do(self.replica.on_tick(self.now_ns, late_ns))
-        if self.replica is not None and (ready := self._scrubbing.look(self.now_ns)) != Ready():
+        if self.replica is not None and (ready := self._scrubbing.tick(self.now_ns)) != Ready():
             self._do(ready)
         self._end_epoch()
 
     def miss(self, op: int) -> None:
         """The engine asks for a batch that only the disk has, or had."""
         if self.is_up and not self.is_paused:
-            self._do(self._scrubbing.look_at(op, self.now_ns))
+            self._do(self._scrubbing.check_batch(op, self.now_ns))
 
     def ruin(self) -> bool:
         """Let the run store prove to be damaged, if there is another one to be had."""

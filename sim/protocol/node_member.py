@@ -152,7 +152,7 @@ class NodeMember(Member):
         self.node = CheckedNode(state, life, life, self._publish)
         self.replica = self.node.replica
         self.meet()
-        self.seat = ReplicatedCommitLog(self.node, self.node.news, life)
+        self.seat = ReplicatedCommitLog(self.node, self.node.snapshot, life)
         self.seat.listen(self._commit, lambda: None, lambda stopped: None)
         self.seat.follow(self._change, lambda op: self._pull())
         self.node.start(life)
@@ -291,7 +291,7 @@ class NodeMember(Member):
             self.world.at(self.paused_until_ns, self.tell, life, None)
             return
         self._is_told = False
-        self.seat.hear(self.node.news)
+        self.seat.on_snapshot(self.node.snapshot)
 
     def _commit(self, ticket: Ticket) -> None:
         if not self._leads:

@@ -58,16 +58,16 @@ class CheckedNode(GroupNode):
         self._has_skipped = ready.is_routine
         super()._carry_out(ready, cause)
 
-    def _go_on(self) -> None:
-        super()._go_on()
-        if self._has_skipped and self.news.stopped is None and self.replica.state.is_steady:
+    def _drain(self) -> None:
+        super()._drain()
+        if self._has_skipped and self.snapshot.stopped is None and self.replica.state.is_steady:
             self._check_skipped_look()
 
     def _check_skipped_look(self) -> None:
         """Take the full look on a copy, so that what the node defers by design stays deferred."""
         state, news, twin = self.replica.state, self._next, copy(self)
         twin.decided = CommittedBatchCache()
-        twin._look(Cause.OTHERS)
+        twin._update_snapshot(Cause.OTHERS)
         # The next alarm publishes the own disk's progress, and the commits of a backup (GN-13).
         found = replace(twin._next, whole_op=news.whole_op)
         if news.leading is None:

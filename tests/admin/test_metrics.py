@@ -113,7 +113,7 @@ def with_a_deaf_backup(group, primary):
 
 
 def with_a_stuck_store(group, primary):
-    group.desks[(primary.slot + 1) % 3].node.passing.note_stuck(True)
+    group.desks[(primary.slot + 1) % 3].node.handover_policy.note_stuck(True)
 
 
 def with_another_primary(group, primary):

@@ -88,11 +88,11 @@ class LoopNode(NodeThread):
     """Runs the node's thread as a task of the application's loop."""
 
     async def open(self, host: str, port: int) -> int:
-        self.task = self._loop.create_task(self._live(host, port))
+        self.task = self._loop.create_task(self._run_node(host, port))
         return await asyncio.wrap_future(self._opened)
 
     def close(self, timeout_s: float = 0.0) -> bool:
-        self._on_news = lambda news: None
+        self._on_snapshot = lambda news: None
         self._is_over.set()
         return True
 
@@ -117,7 +117,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
             make_submitter=LoopSubmitter,
         )
         loop = asyncio.get_running_loop()
-        node = LoopNode(me, open_log, around, wake, shelf=store.shelf, loop=loop)
+        node = LoopNode(me, open_log, around, wake, checkpoints=store.shelf, loop=loop)
         nodes.append(node)
         await open_node(node, store, me, cluster)
         return take_seat(node, space, clock, store, cluster.me)

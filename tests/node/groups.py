@@ -85,7 +85,7 @@ class Desk:
         self.alarms = 0
         """How often the alarm has rung."""
         self.node = CheckedNode(state, self.storage, times, self._hear, self._set_alarm)
-        self.seat = ReplicatedCommitLog(self.node, self.node.news, times)
+        self.seat = ReplicatedCommitLog(self.node, self.node.snapshot, times)
         self.seat.listen(self.told.append, lambda: None, self.told.append)
         self.seat.follow(self.told.append, lambda op: None)
         self.is_up = True
@@ -93,7 +93,7 @@ class Desk:
 
     def _hear(self, news: NodeSnapshot) -> None:
         if not self.is_deaf:
-            self.seat.hear(news)
+            self.seat.on_snapshot(news)
 
     def start(self) -> None:
         self.node.start(self)

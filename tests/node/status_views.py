@@ -36,7 +36,7 @@ def look(group: Group) -> GroupView:
 def vitals(group: Group, slot: int) -> Vitals:
     """One replica as its probes see it, if its engine keeps up with its node."""
     node = group.desks[slot].node
-    status = node.watched.status()
+    status = node.tracker.status()
     return Vitals(
         stage=Stage.OPEN,
         replica=node.replica.state.table.members[slot].name,

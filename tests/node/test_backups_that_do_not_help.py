@@ -43,14 +43,14 @@ def test_a_stuck_run_store_is_shown_and_its_replica_is_the_last_choice_to_lead()
     group.primary()
     group.times.run(30)
     best = candidates_of(look(group))[0].replica.slot
-    group.desks[best].node.passing.note_stuck(True)
+    group.desks[best].node.handover_policy.note_stuck(True)
 
     view = look(group)
     assert [reason.code for reason in view.reasons] == ["store_stuck"]
     assert view.replicas[best].flags == ("store_stuck",)
     assert candidates_of(view)[-1].replica.slot == best
 
-    group.desks[best].node.passing.note_stuck(False)
+    group.desks[best].node.handover_policy.note_stuck(False)
     assert look(group).state == "healthy"
 
 

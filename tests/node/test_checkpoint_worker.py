@@ -120,8 +120,8 @@ def test_a_run_store_that_fails_stops_its_node(group):
     primary.node.store.carry_out([ReadManifest(1, Checkpoint())])
     group.times.run(10)
 
-    assert primary.node.news.stopped is not None
-    assert primary.node.news.stopped.reason is shelves[primary.slot].fails
+    assert primary.node.snapshot.stopped is not None
+    assert primary.node.snapshot.stopped.reason is shelves[primary.slot].fails
 
 
 def test_a_mark_is_ordered_once_and_carries_nothing(group):

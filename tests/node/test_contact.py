@@ -14,7 +14,7 @@ def group():
 
 
 def status(desk):
-    return desk.node.watched.status()
+    return desk.node.tracker.status()
 
 
 def test_a_backup_knows_how_long_ago_its_primary_spoke_and_a_primary_has_none(group):

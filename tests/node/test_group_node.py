@@ -70,7 +70,7 @@ def test_nobody_leads_before_what_was_inherited_is_committed(group):
             break
 
     assert leads[0].start_op == 2
-    assert new.node.news.decided_op == 1
+    assert new.node.snapshot.decided_op == 1
 
 
 def test_commits_come_before_the_role_that_ends_their_reign(group):
@@ -104,7 +104,7 @@ def test_a_lost_reign_commits_nothing_though_its_batch_survives(group):
     group.cut.clear()
     group.times.run(500)
 
-    assert new.node.news.decided_op == 1
+    assert new.node.snapshot.decided_op == 1
     assert [batch.op for batch in old.seat.read(1, 1 << 20)] == [1]
     assert not [item for item in old.told if isinstance(item, int)]
     assert old.seat.take_undecided() == [[(0, b"survives")]]
@@ -159,7 +159,7 @@ def test_a_handover_waits_for_the_commits_and_reaches_its_target(group):
     assert isinstance(target.seat.role, Leading)
     assert old.seat.take_undecided() == []
     assert old.told[old.told.index(old.seat.role) - 1] == 1
-    assert old.node.watched.history[-1].cause is Cause.HANDOVER
+    assert old.node.tracker.history[-1].cause is Cause.HANDOVER
 
 
 def test_what_a_function_brings_after_the_end_is_taken_and_never_commits(group):
@@ -204,14 +204,14 @@ def test_a_primary_that_ends_hands_over_to_whoever_misses_the_least(group):
 def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group):
     old = group.primary()
     drained = group.desks[(old.slot + 1) % 3]
-    drained.node.watched.is_drained = True
+    drained.node.tracker.is_drained = True
     old.node.hand_over(drained.slot)
     group.times.run(40)
 
     assert group.primary().slot != drained.slot
     assert not [role for role in drained.told if isinstance(role, Leading)]
 
-    drained.node.watched.is_drained = False
+    drained.node.tracker.is_drained = False
     group.primary().node.hand_over(drained.slot)
     group.times.run(40)
     assert isinstance(drained.seat.role, Leading)
@@ -221,7 +221,7 @@ def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
     old = group.primary()
     gone, *left = (group.desks[(old.slot + step) % 3] for step in (1, 2, 0))
     for desk in left:
-        desk.node.watched.is_drained = True
+        desk.node.tracker.is_drained = True
     gone.is_up = False
     old.node.hand_over(left[0].slot)
     group.times.run(3_000)
@@ -258,16 +258,16 @@ def test_operators_can_have_a_quorum_leave_a_view_and_one_backup_alone_changes_n
     group.times.run(20)
 
     assert isinstance(old.seat.role, Following)
-    assert second.node.watched.history[-1].cause is Cause.OPERATOR
+    assert second.node.tracker.history[-1].cause is Cause.OPERATOR
 
 
 def test_a_view_that_begins_after_a_decision_by_hand_is_told_as_that(group):
     old = group.primary()
     group.times.run(20)
     old.node.hand_over(next(desk.slot for desk in group.desks if desk is not old))
-    old.node.watched.note_decision()
+    old.node.tracker.note_decision()
     group.times.run(20)
-    assert old.node.watched.history[-1].cause is Cause.DECISION
+    assert old.node.tracker.history[-1].cause is Cause.DECISION
 
 
 def test_a_view_does_not_end_because_of_what_has_changed_nothing_an_hour_before(group):
@@ -276,14 +276,14 @@ def test_a_view_does_not_end_because_of_what_has_changed_nothing_an_hour_before(
     first, second = (desk for desk in group.desks if desk is not old)
     first.node.on_disconnected(old.slot)
     group.times.run(1_000)
-    second.node.watched.asked_by = "anna"
+    second.node.tracker.asked_by = "anna"
     second.node.leave_view(old.seat.reign)
     group.times.run(3_000)
     assert isinstance(old.seat.role, Leading)
     old.node.hand_over(first.slot)
     group.times.run(20)
 
-    begun = [desk.node.watched.history[-1] for desk in (old, first, second)]
+    begun = [desk.node.tracker.history[-1] for desk in (old, first, second)]
     assert [one.cause for one in begun] == [Cause.HANDOVER, Cause.OTHERS, Cause.OTHERS]
     assert {one.by for one in begun} == {""}
 
@@ -292,12 +292,12 @@ def test_the_lead_goes_to_nobody_who_waits_for_a_store_himself(group):
     old = group.primary()
     waiting, ready = (group.desks[(old.slot + step) % 3] for step in (1, 2))
     group.times.run(20)
-    assert old.node.passing.best() == waiting.slot
+    assert old.node.handover_policy.best() == waiting.slot
     for desk in (old, waiting):
         desk.node.on_store(Ruined(1))
     group.times.run(20)
 
-    assert old.node.passing.best() == ready.slot
+    assert old.node.handover_policy.best() == ready.slot
 
 
 def test_a_primary_knows_how_far_the_others_are_behind(group):
@@ -308,7 +308,7 @@ def test_a_primary_knows_how_far_the_others_are_behind(group):
     primary.append(b"y" * 1000)
     group.times.run(7)
 
-    status = primary.node.watched.status()
+    status = primary.node.tracker.status()
     assert status.is_leading
     assert (status.head_op, status.commit_op) == (2, 1)
     for peer in status.peers:

@@ -22,9 +22,9 @@ def ahead_of_its_disk(group: Group) -> tuple[Desk, list]:
 
 def fitter_after(group: Group, primary: Desk, span_ns: int) -> int | None:
     """Look as each tick does, before and after."""
-    primary.node.passing.fitter()
+    primary.node.handover_policy.healthier_successor()
     group.times.run(span_ns / MS)
-    return primary.node.passing.fitter()
+    return primary.node.handover_policy.healthier_successor()
 
 
 def test_the_others_go_on_without_a_primary_whose_disk_hangs():

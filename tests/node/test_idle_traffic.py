@@ -64,14 +64,14 @@ def test_a_member_on_the_first_release_hears_ten_heartbeats_in_its_timeout(desks
 
 def test_an_idle_node_wakes_seldom_and_publishes_nothing(desks):
     primary, backup, _ = desks
-    before = [(desk.alarms, desk.node.news) for desk in (primary, backup)]
+    before = [(desk.alarms, desk.node.snapshot) for desk in (primary, backup)]
 
     primary.group.times.run(3_000)
 
     assert primary.alarms - before[0][0] <= 31
     assert backup.alarms - before[1][0] <= 11
-    assert primary.node.news is before[0][1]
-    assert backup.node.news is before[1][1]
+    assert primary.node.snapshot is before[0][1]
+    assert backup.node.snapshot is before[1][1]
 
 
 def test_a_dead_backup_does_not_keep_the_primary_busy(desks):
@@ -90,8 +90,8 @@ def test_the_last_commit_reaches_the_engines_of_the_backups_within_5_ms(desks, b
 
     primary.group.times.run(3.6)  # The last batch was ordered a millisecond ago.
 
-    assert {desk.node.news.decided_op for desk in backups} == {primary.node.news.decided_op}
-    assert primary.node.news.whole_op == primary.node.news.decided_op
+    assert {desk.node.snapshot.decided_op for desk in backups} == {primary.node.snapshot.decided_op}
+    assert primary.node.snapshot.whole_op == primary.node.snapshot.decided_op
 
 
 def test_while_batches_flow_a_backup_wakes_its_engine_about_every_10_ms(desks):
@@ -137,8 +137,8 @@ def test_a_batch_that_waits_for_a_backup_commits_soon_after_that_has_reconnected
 def test_a_failover_waits_for_no_tick_and_the_successor_knows_every_commit(desks):
     primary, *backups = desks
     flow(primary, 15)
-    committed_op = primary.node.news.decided_op
-    assert all(desk.node.news.decided_op < committed_op for desk in backups)
+    committed_op = primary.node.snapshot.decided_op
+    assert all(desk.node.snapshot.decided_op < committed_op for desk in backups)
     times, killed_ns = primary.group.times, primary.group.times.now_ns
 
     primary.is_up = False
@@ -147,7 +147,7 @@ def test_a_failover_waits_for_no_tick_and_the_successor_knows_every_commit(desks
     successor = primary.group.primary(but=primary.slot)
 
     assert times.now_ns - killed_ns <= 3 * MS
-    assert successor.node.news.decided_op >= committed_op
+    assert successor.node.snapshot.decided_op >= committed_op
 
 
 def test_a_silent_primary_is_replaced_as_soon_as_the_timeouts_have_passed(desks):
@@ -185,7 +185,7 @@ def test_a_backup_that_has_missed_the_last_batch_has_it_within_15_ms(desks):
     group.cut.clear()
     group.times.run(15)
 
-    assert backup.node.news.decided_op == primary.node.news.decided_op
+    assert backup.node.snapshot.decided_op == primary.node.snapshot.decided_op
 
 
 def test_the_engine_hears_of_a_right_to_act_that_ran_out_between_two_ticks(desks):

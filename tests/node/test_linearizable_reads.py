@@ -45,10 +45,10 @@ def test_a_question_is_not_confirmed_by_a_later_reign_of_the_same_member(group):
     for giver, taker in permutations((old, group.desks[(old.slot + 1) % 3])):
         giver.node.hand_over(taker.slot)
         group.times.run(100)
-    assert old.node.news.leading not in (None, seat.role)
+    assert old.node.snapshot.leading not in (None, seat.role)
 
     seat.confirm(answers.append)
     group.times.run(10)
-    seat.hear(old.node.news)
+    seat.on_snapshot(old.node.snapshot)
 
     assert answers == [False]

@@ -72,12 +72,12 @@ async def test_a_failure_that_nobody_waits_for_is_raised_at_the_next_look():
     log = ReplicaLogDriver(
         device, Environment(), wake_loop(get_running_loop()), lambda is_low: None
     )
-    log.look()
+    log.tick()
     device.fail_after(0, Random(1))
     log.storage.submit_seal(lambda error: None)
 
     with pytest.raises(OSError, match="injected"):
-        log.look()
+        log.tick()
     log.close()
 
 

@@ -111,7 +111,7 @@ def test_a_disk_that_takes_back_a_promise_is_a_violation(play, promise):
 
 def test_a_node_that_knows_of_less_than_before_is_a_violation(play):
     primary = play.group.primary
-    news = primary.node.news
+    news = primary.node.snapshot
     play.group.witness.on_news(primary, replace(news, decided_op=news.decided_op - 1))
 
     assert "decides less than before" in blamed(play)

@@ -41,7 +41,7 @@ class GivenDesk:
 async def listening(desk, *, cluster="orders", tls=None, port=0):
     """A listener of a blank replica; gives its address."""
     peers = Peers(
-        LocalIdentity(cluster, 0, bytes(16), "1.2.3"), Nobody(), Random(0), tls, desk=desk
+        LocalIdentity(cluster, 0, bytes(16), "1.2.3"), Nobody(), Random(0), tls, handler=desk
     )
     try:
         yield f"127.0.0.1:{await peers.listen('127.0.0.1', port)}"

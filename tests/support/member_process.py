@@ -65,10 +65,10 @@ async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     await thread.open(HOST, port)
     thread.call({one.slot: split_address(one.address) for one in superblock.members})
     moved = asyncio.Event()
-    seat = ReplicatedCommitLog(thread, thread.news, Environment().clock)
+    seat = ReplicatedCommitLog(thread, thread.snapshot, Environment().clock)
     seat.listen(lambda _: moved.set(), moved.set, lambda _: moved.set())
     seat.follow(lambda _: moved.set(), lambda _: moved.set())
-    thread.attach(seat.hear)
+    thread.attach(seat.on_snapshot)
     say("member")
     while line := await loop.run_in_executor(None, sys.stdin.readline):
         if not isinstance(seat.role, Leading):

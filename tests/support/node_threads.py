@@ -76,10 +76,10 @@ class Member:
 
     async def open(self) -> int:
         self.port = await self.thread.open("127.0.0.1", 0)
-        self.seat = ReplicatedCommitLog(self.thread, self.thread.news, Environment().clock)
+        self.seat = ReplicatedCommitLog(self.thread, self.thread.snapshot, Environment().clock)
         self.seat.listen(self._tell, self.moved.set, self._tell)
         self.seat.follow(self._tell, lambda op: self.moved.set())
-        self.thread.attach(self.seat.hear)
+        self.thread.attach(self.seat.on_snapshot)
         return self.port
 
     def _tell(self, item: int | Role) -> None:

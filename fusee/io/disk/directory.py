@@ -41,7 +41,7 @@ if sys.platform != "win32":
 LOGGER = logger("fusee.disk")
 LOCK_FILE = "lock"
 _HOLDER_BYTES_MAX = 4096
-_OURS = ("superblock", "segment-", "spare-", "runs.db")
+_DATA_FILE_PREFIXES = ("superblock", "segment-", "spare-", "runs.db")
 """Name prefixes of the files that must be accessible. An unreadable calibration is just redone."""
 # The errors of a file system that does not support locks.
 _NO_LOCKS = (errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS)
@@ -83,7 +83,7 @@ class Directory:
         try:
             _lock(path, fds)
             _check_files(path)
-            _name_holder(fds[-1])
+            _write_holder(fds[-1])
         except BaseException as error:
             _close(fds)
             if isinstance(error, OSError):
@@ -192,7 +192,7 @@ def _check_files(path: Path) -> None:
     """
     effective = os.access in os.supports_effective_ids
     for name in os.listdir(path):
-        if name.startswith(_OURS) and not os.access(
+        if name.startswith(_DATA_FILE_PREFIXES) and not os.access(
             path / name, os.R_OK | os.W_OK, effective_ids=effective
         ):
             error = PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path / name))
@@ -284,7 +284,7 @@ def _locked_elsewhere(path: Path, holder: LockHolder | None) -> DirectoryLocked:
     )
 
 
-def _name_holder(lock_fd: int) -> None:
+def _write_holder(lock_fd: int) -> None:
     """Write this process into the lock file. A failure, such as a full disk, is ignored."""
     now = datetime.fromtimestamp(int(time.time()), UTC)
     holder = LockHolder(os.getpid(), socket.gethostname(), now.isoformat())
@@ -354,7 +354,7 @@ def find_holder(directory: Path) -> LockHolder | None:
             if holder is not None:
                 return holder
         return None
-    return named if named is not None and _lives(named) else None
+    return named if named is not None and _is_alive(named) else None
 
 
 def holder_among(
@@ -379,7 +379,7 @@ def holder_among(
     return None
 
 
-def _lives(named: LockHolder) -> bool:
+def _is_alive(named: LockHolder) -> bool:
     if named.host != socket.gethostname():
         return True  # A process on another host cannot be checked, so assume that it is writing.
     try:

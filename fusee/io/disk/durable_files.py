@@ -30,7 +30,7 @@ def begin_file(dir_fd: int, name: str) -> int:
     return os.open(name + UNFINISHED, flags, 0o600, dir_fd=dir_fd)
 
 
-def give_up_file(dir_fd: int, fd: int, name: str) -> None:
+def abandon_file(dir_fd: int, fd: int, name: str) -> None:
     """Undo `begin_file`."""
     os.close(fd)
     os.unlink(name + UNFINISHED, dir_fd=dir_fd)

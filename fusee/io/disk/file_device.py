@@ -29,10 +29,10 @@ from fusee.base.limits import BLOCK_SIZE
 from fusee.io.disk.aligned_memory import FrameMemory, Staging
 from fusee.io.disk.durable_files import (
     UNFINISHED,
+    abandon_file,
     begin_file,
     drop_cache,
     fill_file,
-    give_up_file,
     rename_file,
 )
 from fusee.io.disk.mounts import free_bytes
@@ -52,7 +52,7 @@ _FILES_OPEN_MAX = 16
 descriptors."""
 # The errors of a file system that does not support O_DIRECT.
 _REFUSALS = (errno.EINVAL, errno.EOPNOTSUPP)
-_NOT_NOW = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+_TEMPORARY = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
@@ -241,7 +241,7 @@ class FileDevice:
         try:
             return fd, self._open(file + UNFINISHED, open_flags(self.method))
         except OSError as error:
-            give_up_file(dir_fd, fd, file)
+            abandon_file(dir_fd, fd, file)
             raise self._not_opened(error, f"opening it for {self.method.label}", file) from error
 
     def _keep_writer(self, file: str, fd: int) -> None:
@@ -348,7 +348,7 @@ class FileDevice:
         A lack of descriptors or memory is temporary. Any other error disables writing.
         """
         named = self._named(error, what, file)
-        if error.errno in _NOT_NOW:
+        if error.errno in _TEMPORARY:
             return NotBegun(*named.args, named.filename)
         self._fail(error)
         return named

@@ -38,7 +38,7 @@ class Disk(Struct, frozen=True):
     power_loss_protection: PowerLossProtection
 
 
-WITHOUT_END = 1 << 62
+UNLIMITED_BYTES = 1 << 62
 """The free space assumed for a file system that reports no size."""
 UNKNOWN_MOUNT = Mount(mount_point="", fs_type="unknown", source="unknown")
 
@@ -61,7 +61,7 @@ def free_bytes(place: Path | int) -> int:
     A file system without a size limit, such as some tmpfs mounts, reports 0 and counts as endless.
     """
     numbers = os.statvfs(place)
-    return numbers.f_bavail * numbers.f_frsize if numbers.f_blocks else WITHOUT_END
+    return numbers.f_bavail * numbers.f_frsize if numbers.f_blocks else UNLIMITED_BYTES
 
 
 def mount_of(path: str, mounts: list[Mount]) -> Mount:

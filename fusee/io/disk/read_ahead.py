@@ -27,8 +27,8 @@ class ReadAhead:
         self._pool = ThreadPoolExecutor(1, "fusee-read")
         self._file = ""
         self._start = 0
-        self._known = b""
-        self._coming: Future[bytes] | None = None
+        self._buffer = b""
+        self._prefetched: Future[bytes] | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -40,35 +40,35 @@ class ReadAhead:
         """Read as the device does, and start prefetching the bytes that follow."""
         if file == self._file and self._start <= offset <= self._end:
             if offset + size > self._end:
-                self._take(offset)
+                self._append_prefetched(offset)
             if offset + size <= self._end:
-                if self._coming is None:
-                    self._go_on()
-                return self._known[offset - self._start : offset - self._start + size]
+                if self._prefetched is None:
+                    self._prefetch()
+                return self._buffer[offset - self._start : offset - self._start + size]
         self._wait()
         data = self._read(file, offset, size)
         if size >= _SMALL_BYTES:
-            self._file, self._start, self._known = file, offset, data
-            self._coming = None
+            self._file, self._start, self._buffer = file, offset, data
+            self._prefetched = None
             if len(data) == size:
-                self._go_on()
+                self._prefetch()
         return data
 
     @property
     def _end(self) -> int:
-        return self._start + len(self._known)
+        return self._start + len(self._buffer)
 
-    def _go_on(self) -> None:
-        self._coming = self._pool.submit(self._read, self._file, self._end, READ_BYTES)
+    def _prefetch(self) -> None:
+        self._prefetched = self._pool.submit(self._read, self._file, self._end, READ_BYTES)
 
-    def _take(self, offset: int) -> None:
+    def _append_prefetched(self, offset: int) -> None:
         """Add the prefetched data, if it was read, and drop the buffer before `offset`."""
-        coming = self._coming
-        if coming is not None and coming.exception() is None:
-            self._known = self._known[offset - self._start :] + coming.result()
-            self._start, self._coming = offset, None
+        prefetched = self._prefetched
+        if prefetched is not None and prefetched.exception() is None:
+            self._buffer = self._buffer[offset - self._start :] + prefetched.result()
+            self._start, self._prefetched = offset, None
 
     def _wait(self) -> None:
         """Wait for the prefetch to end, because a device allows one reader at a time."""
-        if self._coming is not None:
-            self._coming.exception()
+        if self._prefetched is not None:
+            self._prefetched.exception()

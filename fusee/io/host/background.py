@@ -19,7 +19,7 @@ END_S_MAX = 5.0
 """How long a cancelled wait blocks for the work to end. Work on a hung disk never ends."""
 BREAKS_MAX = 100
 CLOSE_S_MAX = 10.0
-AGAIN_S = 0.05
+RETRY_S = 0.05
 """The delay before retrying when the system refuses a new thread."""
 
 
@@ -56,7 +56,7 @@ async def run_in_background(
         ended.append(True)
         wake(functools.partial(report, settle, outcome))
 
-    aside = run_aside(run, name)
+    job = run_aside(run, name)
     try:
         return await done
     except asyncio.CancelledError as cancelled:
@@ -64,7 +64,7 @@ async def run_in_background(
         for _ in range(BREAKS_MAX):
             if break_off is not None:
                 break_off()
-            aside.join(END_S_MAX / BREAKS_MAX)
+            job.join(END_S_MAX / BREAKS_MAX)
             if ended:
                 break
         if not ended:
@@ -84,29 +84,29 @@ class SerialExecutor:
         self._run_apart = run_apart
         self._wake = wake
         self._name = name
-        self._waiting: deque[Callable[[], None]] = deque()
-        self._working: BackgroundJob | None = None
-        self._again: asyncio.TimerHandle | None = None
+        self._queue: deque[Callable[[], None]] = deque()
+        self._running: BackgroundJob | None = None
+        self._retry: asyncio.TimerHandle | None = None
 
     def add(self, work: Callable[[], None]) -> None:
         """Queue a job."""
-        self._waiting.append(work)
+        self._queue.append(work)
         self._begin()
 
     def _begin(self) -> None:
-        if self._working is not None or not self._waiting:
+        if self._running is not None or not self._queue:
             return
         try:
-            self._working = self._run_apart(partial(self._do, self._waiting[0]), self._name)
+            self._running = self._run_apart(partial(self._do, self._queue[0]), self._name)
         except RuntimeError:
             # No thread is available. Retry later: an inline job could delay the heartbeats.
-            if self._again is None:
-                self._again = asyncio.get_running_loop().call_later(AGAIN_S, self._try_again)
+            if self._retry is None:
+                self._retry = asyncio.get_running_loop().call_later(RETRY_S, self._retry_start)
         else:
-            self._waiting.popleft()
+            self._queue.popleft()
 
-    def _try_again(self) -> None:
-        self._again = None
+    def _retry_start(self) -> None:
+        self._retry = None
         self._begin()
 
     def _do(self, work: Callable[[], None]) -> None:
@@ -114,13 +114,13 @@ class SerialExecutor:
         self._wake(self._ended)
 
     def _ended(self) -> None:
-        self._working = None
+        self._running = None
         self._begin()
 
     def close(self) -> None:
         """Drop the queued jobs, and wait a bounded time for the running one."""
-        self._waiting.clear()
-        if self._again is not None:
-            self._again.cancel()
-        if self._working is not None:
-            self._working.join(CLOSE_S_MAX)
+        self._queue.clear()
+        if self._retry is not None:
+            self._retry.cancel()
+        if self._running is not None:
+            self._running.join(CLOSE_S_MAX)

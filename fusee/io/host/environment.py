@@ -103,10 +103,10 @@ class PeriodicCheck(Protocol):
 class ThreadPeriodicCheck:
     """Calls a function every `period_s` seconds in its own daemon thread."""
 
-    __slots__ = ("_closed", "_look", "_period_s", "_thread")
+    __slots__ = ("_check", "_closed", "_period_s", "_thread")
 
-    def __init__(self, look: Callable[[], None], period_s: float, name: str) -> None:
-        self._look = look
+    def __init__(self, check: Callable[[], None], period_s: float, name: str) -> None:
+        self._check = check
         self._period_s = period_s
         self._closed = Event()
         self._thread = Thread(target=self._run, name=name, daemon=True)
@@ -120,7 +120,7 @@ class ThreadPeriodicCheck:
 
     def _run(self) -> None:
         while not self._closed.wait(self._period_s):
-            self._look()
+            self._check()
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,7 +48,7 @@ def identity(file: int | os.PathLike[str]) -> tuple[int, int]:
     return status.st_dev, status.st_ino
 
 
-def _leave_sockets() -> None:
+def _close_sockets() -> None:
     """Point the sockets' descriptors at /dev/null.
 
     The numbers must stay in use, or the inherited socket objects would later close unrelated files.
@@ -57,17 +57,17 @@ def _leave_sockets() -> None:
         with suppress(OSError):
             if identity(fd) == kept:
                 os.close(fd)  # Close first, in case no other descriptor is free.
-                nowhere = os.open(os.devnull, os.O_RDWR)
-                if nowhere != fd:
-                    os.dup2(nowhere, fd, inheritable=False)
-                    os.close(nowhere)
+                null_fd = os.open(os.devnull, os.O_RDWR)
+                if null_fd != fd:
+                    os.dup2(null_fd, fd, inheritable=False)
+                    os.close(null_fd)
     _kept.clear()
 
 
 def _after_fork_in_child() -> None:
     global generation  # noqa: PLW0603  # one process, one generation
     generation += 1
-    _leave_sockets()
+    _close_sockets()
     for function in _in_child:
         function()
 

@@ -87,5 +87,5 @@ class SwitchInterval:
                 sys.setswitchinterval(self._before_s)
 
 
-SHORT_SWITCHES = SwitchInterval()
+SWITCH_INTERVAL = SwitchInterval()
 """The only instance, because the interval is a setting of the whole interpreter."""

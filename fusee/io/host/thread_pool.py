@@ -82,7 +82,7 @@ class StepThreads:
         self._wakeup = Wakeup(wake, self._receive)
         self._jobs: SimpleQueue[Job | None] = SimpleQueue()
         # Events from the threads, in order: (job, True if it ended or False if it started).
-        self._news: deque[tuple[Job, bool]] = deque()
+        self._events: deque[tuple[Job, bool]] = deque()
         self._threads: list[Thread] = []
         self._unfinished = 0
         self._is_closed = False
@@ -145,11 +145,11 @@ class StepThreads:
 
     def _receive(self) -> None:
         try:
-            while self._news:
-                self._report(*self._news.popleft())
+            while self._events:
+                self._report(*self._events.popleft())
         finally:
             # If a callback raises, the remaining events must still be delivered.
-            if self._news:
+            if self._events:
                 self._wakeup.ring()
 
     def _report(self, job: Job, is_over: bool) -> None:
@@ -177,14 +177,14 @@ class StepThreads:
     def _run(self, job: Job) -> None:
         if job.claim():
             if job.on_start is not None:
-                self._tell(job, False)
+                self._post_event(job, False)
             try:
                 job.value = job.context.run(job.function)
             except BaseException as error:
                 # This includes SystemExit: the owner decides what it means.
                 job.error = error
-        self._tell(job, True)
+        self._post_event(job, True)
 
-    def _tell(self, job: Job, is_over: bool) -> None:
-        self._news.append((job, is_over))
+    def _post_event(self, job: Job, is_over: bool) -> None:
+        self._events.append((job, is_over))
         self._wakeup.ring()

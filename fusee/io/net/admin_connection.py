@@ -40,30 +40,30 @@ class AdminConnection(asyncio.Protocol):
         self,
         transport: asyncio.Transport,
         decoder: FrameDecoder,
-        desk: RequestHandler,
+        handler: RequestHandler,
         on_end: Callable[[AdminConnection, BadFrame | None], None],
     ) -> None:
         self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.tls: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         self._transport = transport
         self._decoder = decoder
-        self._desk = desk
+        self._handler = handler
         self._on_end = on_end
         self._bad: BadFrame | None = None
-        self._answering: asyncio.Task[None] | None = None
+        self._answer_task: asyncio.Task[None] | None = None
         self._deadline: asyncio.TimerHandle | None = None
         self._is_full = False
-        self._expect_more()
-        self._go_on()
+        self._start_idle_timer()
+        self._answer_next()
 
     def data_received(self, data: bytes) -> None:
         """Buffer the bytes, and answer the next request if it is complete."""
         self._decoder.feed(data)
-        if self._answering is not None or self._is_full:
+        if self._answer_task is not None or self._is_full:
             # Bound the buffer of a client that sends ahead. For a client that waits, reading
             # continues, so that a disconnect is noticed and cancels its request.
             self._transport.pause_reading()
-        self._go_on()
+        self._answer_next()
 
     def pause_writing(self) -> None:
         """Stop answering, because the client is not reading its answers."""
@@ -72,13 +72,13 @@ class AdminConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Resume answering."""
         self._is_full = False
-        self._go_on()
+        self._answer_next()
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Cancel the request in progress, and notify the owner."""
         self._forget_deadline()
-        if self._answering is not None:
-            self._answering.cancel()
+        if self._answer_task is not None:
+            self._answer_task.cancel()
         if not self.gone.done():
             self.gone.set_result(None)
         self._on_end(self, self._bad)
@@ -91,9 +91,9 @@ class AdminConnection(asyncio.Protocol):
         """Close the connection at once."""
         self._transport.abort()
 
-    def _go_on(self) -> None:
+    def _answer_next(self) -> None:
         """Start answering the next request, if one has arrived and none is in progress."""
-        if self._answering is not None or self._is_full or self._transport.is_closing():
+        if self._answer_task is not None or self._is_full or self._transport.is_closing():
             return
         try:
             frame = self._decoder.take()
@@ -105,7 +105,7 @@ class AdminConnection(asyncio.Protocol):
             question = decode_question(frame.body)
         except BadFrame as bad:
             self._bad = bad
-            self._say(
+            self._send(
                 RequestRefusal(
                     RequestRefusalReason.NOT_UNDERSTOOD,
                     f"{bad}; the command and the replica may be of different releases"[:TEXT_MAX],
@@ -115,26 +115,26 @@ class AdminConnection(asyncio.Protocol):
             return
         self._forget_deadline()
         loop = asyncio.get_running_loop()
-        self._answering = loop.create_task(self._answer(question), name="fusee-visit")
+        self._answer_task = loop.create_task(self._answer(question), name="fusee-visit")
 
     async def _answer(self, question: Question) -> None:
         try:
-            answer = await self._desk.answer(question)
+            answer = await self._handler.answer(question)
         except Exception as error:  # A failed request must not stop the replica.
             LOGGER.exception("an operator's request failed")
             answer = RequestRefusal(
                 RequestRefusalReason.FAILED, f"{type(error).__name__}: {error}"[:TEXT_MAX]
             )
-        self._answering = None
-        self._say(answer)
-        self._expect_more()
-        self._go_on()
+        self._answer_task = None
+        self._send(answer)
+        self._start_idle_timer()
+        self._answer_next()
 
-    def _say(self, answer: Answer) -> None:
+    def _send(self, answer: Answer) -> None:
         for frame in encode_parts(encode(answer)):
             self._transport.write(frame)
 
-    def _expect_more(self) -> None:
+    def _start_idle_timer(self) -> None:
         loop = asyncio.get_running_loop()
         self._deadline = loop.call_later(IDLE_S, self._transport.abort)
 

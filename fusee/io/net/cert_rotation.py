@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from fusee.io.net.tls import Tls
     from fusee.wire.hello import LocalIdentity, Purpose
 
-AGREED_S: Final = 2.0
+HELLO_WAIT_S: Final = 2.0
 """How long the old connection stays open while the new one completes its hello."""
-APART_S: Final = 1.0
+PAUSE_S: Final = 1.0
 """The pause between two replacements, so that a replica never replaces two at once."""
 LATER_S: Final = 5.0
 """How long the replica with the higher slot waits, in case its peer is reconnecting too."""
@@ -49,26 +49,26 @@ class CertRotation:
     def __init__(self, tls: Tls, peers: Reconnector) -> None:
         self._tls = tls
         self._peers = peers
-        self._going: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
 
-    def look(
-        self, connections: Iterable[PeerConnection], visits: Iterable[AdminConnection]
+    def tick(
+        self, connections: Iterable[PeerConnection], admin_connections: Iterable[AdminConnection]
     ) -> None:
         """Drop untrusted operators, and start replacing the next old connection. Call each tick."""
-        for visit in visits:
-            if not self._tls.still_trusts(visit.tls):
-                visit.abort()
-        if self._going is not None and not self._going.done():
+        for admin in admin_connections:
+            if not self._tls.still_trusts(admin.tls):
+                admin.abort()
+        if self._task is not None and not self._task.done():
             return
         old = next((one for one in connections if self._is_old(one)), None)
         if old is not None:
-            self._going = asyncio.get_running_loop().create_task(self._renew(old))
+            self._task = asyncio.get_running_loop().create_task(self._renew(old))
 
     async def close(self) -> None:
         """Cancel the replacement in progress."""
-        if self._going is not None:
-            self._going.cancel()
-            await asyncio.wait((self._going,))
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait((self._task,))
 
     def _is_old(self, connection: PeerConnection) -> bool:
         return connection.session.peer is not None and not self._tls.secures(connection.tls)
@@ -84,6 +84,6 @@ class CertRotation:
             new = await self._peers.call_once(peer.slot, peer.purpose, *address)
             if new is not None:
                 first = asyncio.FIRST_COMPLETED
-                await asyncio.wait((old.gone, new.gone), timeout=AGREED_S, return_when=first)
+                await asyncio.wait((old.gone, new.gone), timeout=HELLO_WAIT_S, return_when=first)
         old.abort()  # A peer that is still trusted reconnects.
-        await asyncio.sleep(APART_S)
+        await asyncio.sleep(PAUSE_S)

@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable, Iterable
 
-AGAIN_S = 0.05
+RETRY_S = 0.05
 """The delay before accepting again when the system is out of descriptors."""
-_TURNS_TO_COME_IN = 5
+_SETUP_ITERATIONS = 5
 """The loop iterations that asyncio needs to finish setting up an accepted connection."""
 # A host name may resolve to an address family that this machine does not have.
-_NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+_UNAVAILABLE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 class Listener:
@@ -49,8 +49,8 @@ class Listener:
         self._handshake_s = handshake_s
         self._server: asyncio.Server | None = None
         self._listeners: list[socket.socket] = []
-        self._accepting: list[asyncio.Task[None]] = []
-        self._coming: dict[asyncio.Task[None], str] = {}  # The oldest first.
+        self._accept_tasks: list[asyncio.Task[None]] = []
+        self._handshakes: dict[asyncio.Task[None], str] = {}  # The oldest first.
 
     async def open(self, host: str, port: int) -> int:
         """Start listening and return the port. Raises OSError if the address cannot be bound."""
@@ -62,7 +62,7 @@ class Listener:
             kind, flags = socket.SOCK_STREAM, socket.AI_PASSIVE
             found = await loop.getaddrinfo(host, port, type=kind, flags=flags)
             listening = self._listeners = _bind((one[0], one[4]) for one in found)
-            self._accepting = [loop.create_task(self._accept(one)) for one in self._listeners]
+            self._accept_tasks = [loop.create_task(self._accept(one)) for one in self._listeners]
         for listener in listening:
             fork.keep_from_children(listener.fileno())
         bound: int = listening[0].getsockname()[1]
@@ -78,9 +78,9 @@ class Listener:
                 await asyncio.sleep(0)
             finally:
                 self._server.close()
-            for _ in range(_TURNS_TO_COME_IN):
+            for _ in range(_SETUP_ITERATIONS):
                 await asyncio.sleep(0)
-        tasks = [*self._accepting, *self._coming]
+        tasks = [*self._accept_tasks, *self._handshakes]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -92,54 +92,54 @@ class Listener:
         while True:
             try:
                 # `sock_accept` would drop the socket if it were cancelled just after accepting.
-                came, address = listener.accept()
+                client, address = listener.accept()
             except BlockingIOError:
                 await _readable(listener)
                 continue
             except OSError:  # The client has left already, or the process is out of descriptors.
-                await asyncio.sleep(AGAIN_S)
+                await asyncio.sleep(RETRY_S)
                 continue
-            came.setblocking(False)
-            if len(self._coming) >= HANDSHAKES_MAX:
+            client.setblocking(False)
+            if len(self._handshakes) >= HANDSHAKES_MAX:
                 # Drop the oldest. A member's handshake is quick, and others must not block it.
-                oldest = next(iter(self._coming))
-                self._on_refused(self._coming.pop(oldest), "too many in a TLS handshake", "")
+                oldest = next(iter(self._handshakes))
+                self._on_refused(self._handshakes.pop(oldest), "too many in a TLS handshake", "")
                 oldest.cancel()
-            who = f"{address[0]}:{address[1]}"
-            task = loop.create_task(self._let_in(came, who))
-            self._coming[task] = who
-            task.add_done_callback(partial(self._has_ended, came))
+            client_address = f"{address[0]}:{address[1]}"
+            task = loop.create_task(self._handshake(client, client_address))
+            self._handshakes[task] = client_address
+            task.add_done_callback(partial(self._on_handshake_done, client))
 
-    def _has_ended(self, came: socket.socket, task: asyncio.Task[None]) -> None:
-        self._coming.pop(task, None)
+    def _on_handshake_done(self, client: socket.socket, task: asyncio.Task[None]) -> None:
+        self._handshakes.pop(task, None)
         if task.cancelled():
-            came.close()  # The task may have been cancelled before a transport took the socket.
+            client.close()  # The task may have been cancelled before a transport took the socket.
 
-    async def _let_in(self, came: socket.socket, who: str) -> None:
+    async def _handshake(self, client: socket.socket, client_address: str) -> None:
         try:
             async with asyncio.timeout(self._handshake_s):
-                is_knock = not await _first_byte(came)
-            if is_knock:  # Some load balancers only check that the port is open.
-                came.close()
+                is_port_probe = not await _first_byte(client)
+            if is_port_probe:  # Some load balancers only check that the port is open.
+                client.close()
                 return
             await asyncio.get_running_loop().connect_accepted_socket(
                 self._make,
-                came,
+                client,
                 ssl=self._tls,
                 ssl_handshake_timeout=self._handshake_s,
             )
         except TimeoutError:
-            came.close()
-            self._on_refused(who, "no TLS", "the client sent nothing")
+            client.close()
+            self._on_refused(client_address, "no TLS", "the client sent nothing")
         except OSError as error:  # A TLS error, a timeout or a disconnect.
-            self._on_refused(who, reason_of(error), str(error) or "cut off")
+            self._on_refused(client_address, reason_of(error), str(error) or "cut off")
 
 
-async def _first_byte(came: socket.socket) -> bytes:
+async def _first_byte(client: socket.socket) -> bytes:
     """Peek at the first byte. Return b"" if the client disconnects before sending one."""
-    await _readable(came)
+    await _readable(client)
     try:
-        return came.recv(1, socket.MSG_PEEK)
+        return client.recv(1, socket.MSG_PEEK)
     except OSError:
         return b""
 
@@ -163,7 +163,7 @@ def _bind(places: Iterable[tuple[int, tuple[Any, ...]]]) -> list[socket.socket]:
             listener.setblocking(False)
             listeners.append(listener)
         except OSError as error:
-            if error.errno in _NOT_HERE:
+            if error.errno in _UNAVAILABLE:
                 missing = error
                 continue
             for other in listeners:

@@ -34,31 +34,31 @@ LARGE_READ_BYTES = 32 * 1024
 class ConnectionOwner(Protocol):
     """Receives the events of a connection, on the connection's event loop."""
 
-    def made(self, connection: PeerConnection) -> None:
+    def on_socket_connected(self, connection: PeerConnection) -> None:
         """Called when the socket is connected, before the hello."""
         ...
 
-    def agreed(self, connection: PeerConnection) -> None:
+    def on_peer_identified(self, connection: PeerConnection) -> None:
         """Called when both sides have accepted each other's hello."""
         ...
 
-    def visited(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
+    def on_operator(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
         """Called when the client turns out to be an operator. The owner takes over the socket."""
         ...
 
-    def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
+    def on_received(self, connection: PeerConnection, message: ReceivedMessage) -> None:
         """Called for each message from the peer."""
         ...
 
-    def emptied(self, connection: PeerConnection) -> None:
+    def on_drained(self, connection: PeerConnection) -> None:
         """Called when the send buffer has drained after `is_full`."""
         ...
 
-    def ended(self, connection: PeerConnection) -> None:
+    def on_closed(self, connection: PeerConnection) -> None:
         """Called once when the connection has closed. `connection.refusal` may say why."""
         ...
 
-    def failed(self, error: BaseException) -> None:
+    def on_handler_error(self, error: BaseException) -> None:
         """Called when a message handler has raised. The replica must stop."""
         ...
 
@@ -80,7 +80,7 @@ class PeerConnection(asyncio.Protocol):
         self.is_full = False
         """Whether the send buffer is full, because the peer is not reading."""
         self.gone: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self.gives_way = False
+        self.pauses_after_large_read = False
         """Whether to pause after each large read, so that other connections are served.
 
         Otherwise a loop may read one socket many times in a row, and wait for the GIL each time.
@@ -120,7 +120,7 @@ class PeerConnection(asyncio.Protocol):
         loop = asyncio.get_running_loop()
         self._deadline = loop.call_later(self._hello_s, self._hello_is_due)
         self._send_output()
-        self._owner.made(self)
+        self._owner.on_socket_connected(self)
 
     def data_received(self, data: bytes) -> None:
         """Decode the bytes, and pass each complete message to the owner."""
@@ -131,33 +131,33 @@ class PeerConnection(asyncio.Protocol):
             if not was_agreed:
                 self._continue_handshake()
             for message in messages:
-                self._owner.heard(self, message)
+                self._owner.on_received(self, message)
         except BaseException as error:
             # The loop would only log the error, but a replica that raised must stop.
-            self._owner.failed(error)
+            self._owner.on_handler_error(error)
             if not isinstance(error, Exception):
                 raise
         if session.ended is not None:
             self.close()
-        elif self.gives_way and len(data) >= LARGE_READ_BYTES:
+        elif self.pauses_after_large_read and len(data) >= LARGE_READ_BYTES:
             self._read(is_wanted=False)
-            asyncio.get_running_loop().call_soon(self._read_on)
+            asyncio.get_running_loop().call_soon(self._resume_reading)
 
     def _continue_handshake(self) -> None:
         """Send the session's answer, and tell the owner once the peer is known."""
         self._send_output()
         if self.session.visitor is not None:
-            self._give_away()
+            self._hand_over_socket()
         elif self.session.peer is not None:
             self._forget_deadline()
-            self._owner.agreed(self)
+            self._owner.on_peer_identified(self)
 
     def eof_received(self) -> bool | None:
         """End the session, and let the loop close the connection."""
         self.session.finish()
         return None
 
-    def given_up(self) -> None:
+    def abandon(self) -> None:
         """Clean up after an abandoned connect, for which uvloop does not call `connection_lost`."""
         if self._transport is not None:
             self.connection_lost(None)
@@ -169,7 +169,7 @@ class PeerConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Tell the owner that the send buffer has drained."""
         self.is_full = False
-        self._owner.emptied(self)
+        self._owner.on_drained(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Tell the owner, once, that the socket is closed."""
@@ -179,7 +179,7 @@ class PeerConnection(asyncio.Protocol):
         fork.forget(self._fd)
         self._transport = None
         self.gone.set_result(None)
-        self._owner.ended(self)
+        self._owner.on_closed(self)
 
     # ------------------------------------------------------------ called by the owner
 
@@ -221,7 +221,7 @@ class PeerConnection(asyncio.Protocol):
         if self._transport is not None:
             self._transport.abort()
 
-    def _read_on(self) -> None:
+    def _resume_reading(self) -> None:
         self._read(is_wanted=self._is_wanted)
 
     def _read(self, *, is_wanted: bool) -> None:
@@ -234,12 +234,12 @@ class PeerConnection(asyncio.Protocol):
         else:
             transport.pause_reading()
 
-    def _give_away(self) -> None:
+    def _hand_over_socket(self) -> None:
         transport, self._transport = self._transport, None
         self._forget_deadline()
         self.gone.set_result(None)
         if transport is not None:
-            self._owner.visited(self, transport)
+            self._owner.on_operator(self, transport)
 
     def _hello_is_due(self) -> None:
         self._deadline = None

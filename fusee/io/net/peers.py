@@ -56,12 +56,12 @@ if TYPE_CHECKING:
     from fusee.wire.hello import LocalIdentity
     from fusee.wire.session import ReceivedMessage
 
-AGAIN_S_MIN, AGAIN_S_MAX = 0.005, 0.2
-STAYS_AWAY_S = 0.5
+RECONNECT_S_MIN, RECONNECT_S_MAX = 0.005, 0.2
+AWAIT_INCOMING_S = 0.5
 """How long to wait for a member with a lower slot to connect, before connecting to it."""
-CALL_S = 2.0
+CONNECT_S = 2.0
 """The timeout for opening a connection."""
-VISITS_END_S = 0.5
+ADMIN_CLOSE_S = 0.5
 """How long `close` waits for answers to reach operators."""
 
 
@@ -95,8 +95,8 @@ class Peers:
         random: Random,
         tls: Tls | None = None,
         *,
-        desk: RequestHandler | None = None,
-        lines: RpcTransport | None = None,
+        handler: RequestHandler | None = None,
+        rpc: RpcTransport | None = None,
         hello_s: float = HELLO_S,
     ) -> None:
         self.me = me
@@ -110,15 +110,15 @@ class Peers:
         self._random = random
         self._tls = tls
         self._hello_s = hello_s
-        self._desk = desk
-        self._lines = lines
-        self._visits: dict[AdminConnection, None] = {}  # The oldest first.
+        self._handler = handler
+        self._rpc = rpc
+        self._admin_connections: dict[AdminConnection, None] = {}  # The oldest first.
         self._up: dict[int, PeerConnection] = {}
         self._all: dict[PeerConnection, None] = {}  # The oldest first.
         self._calls: dict[tuple[int, Purpose, str, int], asyncio.Task[None]] = {}
         listening = tls.listening if tls is not None else None
-        self._door = Listener(self._connection, self.refused.note, listening, hello_s)
-        self._renewal = CertRotation(tls, self) if tls is not None else None
+        self._listener = Listener(self._connection, self.refused.note, listening, hello_s)
+        self._cert_rotation = CertRotation(tls, self) if tls is not None else None
         self._has_failed = False
         self._last_message: AnyMessage | None = None
         self._last_frame = b""
@@ -137,7 +137,7 @@ class Peers:
         Raises OSError if the address cannot be bound.
         """
         try:
-            return await self._door.open(host, port)
+            return await self._listener.open(host, port)
         except OSError as error:
             raise OSError(
                 error.errno,
@@ -162,12 +162,12 @@ class Peers:
         for call in self._calls.keys() - wanted:
             self._calls.pop(call).cancel()
         for call in sorted(wanted - self._calls.keys()):
-            task = asyncio.get_running_loop().create_task(self._keep_calling(*call))
+            task = asyncio.get_running_loop().create_task(self._keep_connected(*call))
             self._calls[call] = task
 
     def _may_have(self, slot: int, purpose: Purpose) -> bool:
         """Return whether such a connection is allowed. Only members exchange forwarded calls."""
-        return purpose is Purpose.PROTOCOL or (self._lines is not None and slot < GUESTS_FROM)
+        return purpose is Purpose.PROTOCOL or (self._rpc is not None and slot < GUESTS_FROM)
 
     def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
         """Switch to a new member table, and keep the connections to replicas that are still in it.
@@ -193,8 +193,8 @@ class Peers:
             slot = before.slot % GUESTS_FROM
             number = number_of(self.me, slot, before.incarnation, before.purpose)
             is_stranger = before.incarnation not in known and before.epoch <= table.epoch
-            heard_as = number if before.purpose is Purpose.PROTOCOL else slot
-            is_certified = connection.session.may_be(heard_as)
+            certified_slot = number if before.purpose is Purpose.PROTOCOL else slot
+            is_certified = connection.session.may_be(certified_slot)
             may_stay = is_certified and before.readable_level >= table.format_level
             if is_stranger or not (may_stay and self._may_have(number, before.purpose)):
                 connection.abort()
@@ -214,30 +214,30 @@ class Peers:
         rows = [row for row in (*table.members, *guests) if row.address != own]
         self.call({row.slot: split_address(row.address) for row in rows})
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Replace connections that use outdated certificates. Call on every tick."""
-        if self._renewal is not None:
-            self._renewal.look(self._all, self._visits)
+        if self._cert_rotation is not None:
+            self._cert_rotation.tick(self._all, self._admin_connections)
 
     async def close(self) -> None:
         """Close all connections and stop listening. Idempotent."""
-        await self._door.close()
-        if self._renewal is not None:
-            await self._renewal.close()
+        await self._listener.close()
+        if self._cert_rotation is not None:
+            await self._cert_rotation.close()
         calls, self._calls = list(self._calls.values()), {}
         for task in calls:
             task.cancel()
-        everybody = list(self._all)
-        for connection in everybody:
+        connections = list(self._all)
+        for connection in connections:
             connection.abort()
-        visits = list(self._visits)
-        for visit in visits:
-            visit.close()
+        admin_connections = list(self._admin_connections)
+        for admin in admin_connections:
+            admin.close()
         await asyncio.gather(*calls, return_exceptions=True)
-        await asyncio.gather(*(connection.gone for connection in everybody))
-        if visits:
+        await asyncio.gather(*(connection.gone for connection in connections))
+        if admin_connections:
             # Do not wait long for an operator that is not reading its answer.
-            await asyncio.wait([visit.gone for visit in visits], timeout=VISITS_END_S)
+            await asyncio.wait([admin.gone for admin in admin_connections], timeout=ADMIN_CLOSE_S)
 
     # ------------------------------------------------------------ messages
 
@@ -262,27 +262,27 @@ class Peers:
 
     # ------------------------------------------------------------ outgoing connections
 
-    async def _keep_calling(self, slot: int, purpose: Purpose, host: str, port: int) -> None:
-        again_s = AGAIN_S_MIN
+    async def _keep_connected(self, slot: int, purpose: Purpose, host: str, port: int) -> None:
+        delay_s = RECONNECT_S_MIN
         while True:
-            await self._until_it_is_missing(slot, purpose)
+            await self._wait_until_disconnected(slot, purpose)
             connection = await self.call_once(slot, purpose, host, port)
             if connection is not None:
                 await asyncio.shield(connection.gone)
                 if connection.session.peer is not None:
-                    again_s = AGAIN_S_MIN
+                    delay_s = RECONNECT_S_MIN
             # Add jitter, so that replicas that were cut off together do not reconnect together.
-            await asyncio.sleep(again_s * (0.5 + self._random.random() / 2))
-            again_s = min(2 * again_s, AGAIN_S_MAX)
+            await asyncio.sleep(delay_s * (0.5 + self._random.random() / 2))
+            delay_s = min(2 * delay_s, RECONNECT_S_MAX)
 
-    async def _until_it_is_missing(self, slot: int, purpose: Purpose) -> None:
+    async def _wait_until_disconnected(self, slot: int, purpose: Purpose) -> None:
         """Wait until there is no connection to a replica, and longer if it should connect.
 
         Otherwise a learner and its primary could keep replacing each other's connection.
         """
         while True:
             if slot < self.me.slot:
-                await asyncio.sleep(STAYS_AWAY_S)
+                await asyncio.sleep(AWAIT_INCOMING_S)
             agreed = [
                 one
                 for one in self._all
@@ -299,11 +299,11 @@ class Peers:
         """Connect to a member. Return None on failure."""
         connection = self._connection(slot, purpose)
         try:
-            async with asyncio.timeout(CALL_S):
+            async with asyncio.timeout(CONNECT_S):
                 await self._connect(connection, host, port)
             return connection
         except Exception as error:  # A TLS error, a timeout or an invalid host name.
-            connection.given_up()
+            connection.abandon()
             is_tls = isinstance(error, ssl.SSLError)
             if is_tls or not isinstance(error, OSError):  # Retrying may not fix these.
                 connection.address = join_address(host, port)
@@ -311,7 +311,7 @@ class Peers:
                 self.refused.note(connection.address, reason, str(error))
             return None
         except asyncio.CancelledError:
-            connection.given_up()
+            connection.abandon()
             raise
 
     async def _connect(self, connection: PeerConnection, host: str, port: int) -> None:
@@ -345,7 +345,7 @@ class Peers:
 
     # ------------------------------------------------------------ ConnectionOwner
 
-    def made(self, connection: PeerConnection) -> None:
+    def on_socket_connected(self, connection: PeerConnection) -> None:
         """Bound the number of connections that have not completed a hello."""
         strangers = [one for one in self._all if one.session.peer is None]
         if len(strangers) > STRANGERS_MAX:
@@ -355,13 +355,13 @@ class Peers:
             self.refused.note(oldest.address, "too many without a hello")
             oldest.abort()
 
-    def agreed(self, connection: PeerConnection) -> None:
+    def on_peer_identified(self, connection: PeerConnection) -> None:
         """Register a member's connection, replacing any older one."""
         peer = connection.session.peer
         assert peer is not None
         if peer.purpose is Purpose.CALLS:
-            if self._lines is not None and self._may_have(peer.slot, peer.purpose):
-                self._lines.agreed(connection, peer.slot)
+            if self._rpc is not None and self._may_have(peer.slot, peer.purpose):
+                self._rpc.on_peer_identified(connection, peer.slot)
             else:
                 self.refused.note(connection.address, "no calls here")
                 connection.abort()
@@ -372,50 +372,50 @@ class Peers:
             before.abort()
         self._owner.on_connected(peer.slot)
 
-    def visited(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
+    def on_operator(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
         """Hand an operator's socket to an `AdminConnection`, or refuse it."""
         self._all.pop(connection, None)
-        if self._desk is None or len(self._visits) >= VISITS_MAX:
+        if self._handler is None or len(self._admin_connections) >= VISITS_MAX:
             self.refused.note(
-                connection.address, "too many operators" if self._desk else "no operators here"
+                connection.address, "too many operators" if self._handler else "no operators here"
             )
             transport.abort()
             return
 
-        def on_end(visit: AdminConnection, bad: BadFrame | None) -> None:
-            self._visits.pop(visit, None)
+        def on_end(admin: AdminConnection, bad: BadFrame | None) -> None:
+            self._admin_connections.pop(admin, None)
             if bad is not None:
                 self.refused.note(connection.address, str(bad.fault), str(bad))
 
-        visit = AdminConnection(transport, connection.session.take_decoder(), self._desk, on_end)
-        self._visits[visit] = None
-        transport.set_protocol(visit)
+        admin = AdminConnection(transport, connection.session.take_decoder(), self._handler, on_end)
+        self._admin_connections[admin] = None
+        transport.set_protocol(admin)
 
-    def heard(self, connection: PeerConnection, message: ReceivedMessage) -> None:
+    def on_received(self, connection: PeerConnection, message: ReceivedMessage) -> None:
         """Deliver a member's message. Protocol messages of a replaced connection are dropped."""
         peer = connection.session.peer
         assert peer is not None
         if isinstance(message, bytes):
-            if (lines := self._lines_of(connection)) is not None:
-                lines.heard(connection, message)
+            if (rpc := self._rpc_of(connection)) is not None:
+                rpc.on_received(connection, message)
         elif not self._has_failed and self._up.get(peer.slot) is connection:
             if self._traffic is not None:
                 self._traffic.received[peer.slot, type(message)] += 1
             self._owner.on_message(peer.slot, message)
 
-    def emptied(self, connection: PeerConnection) -> None:
+    def on_drained(self, connection: PeerConnection) -> None:
         """Resume sending forwarded calls to a member."""
-        if (lines := self._lines_of(connection)) is not None:
-            lines.emptied(connection)
+        if (rpc := self._rpc_of(connection)) is not None:
+            rpc.on_drained(connection)
 
-    def ended(self, connection: PeerConnection) -> None:
+    def on_closed(self, connection: PeerConnection) -> None:
         """Forget a closed connection, and tell the owner if it was the member's current one."""
         self._all.pop(connection, None)
         refusal, peer = connection.refusal, connection.session.peer
         if refusal is not None:
             self.refused.note(connection.address, *refusal)
-        if (lines := self._lines_of(connection)) is not None:
-            lines.ended(connection)
+        if (rpc := self._rpc_of(connection)) is not None:
+            rpc.on_closed(connection)
         if peer is None or self._up.get(peer.slot) is not connection:
             return
         del self._up[peer.slot]
@@ -423,15 +423,15 @@ class Peers:
             try:
                 self._owner.on_disconnected(peer.slot)
             except BaseException as error:
-                self.failed(error)
+                self.on_handler_error(error)
 
-    def _lines_of(self, connection: PeerConnection) -> RpcTransport | None:
+    def _rpc_of(self, connection: PeerConnection) -> RpcTransport | None:
         """Return the RPC transport if this connection carries forwarded calls, else None."""
         peer = connection.session.peer
         is_theirs = peer is not None and peer.purpose is Purpose.CALLS and peer.slot < GUESTS_FROM
-        return self._lines if is_theirs else None
+        return self._rpc if is_theirs else None
 
-    def failed(self, error: BaseException) -> None:
+    def on_handler_error(self, error: BaseException) -> None:
         """Report the owner's exception once, and stop delivering messages to it."""
         if not self._has_failed:
             self._has_failed = True

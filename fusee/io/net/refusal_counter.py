@@ -17,12 +17,12 @@ class RefusalCounter(Counter[str]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._told: dict[str, set[str]] = {}
+        self._logged_hosts: dict[str, set[str]] = {}
 
     def note(self, address: str, reason: str, text: str = "") -> None:
         """Count a refusal, and log it if it is the first for its reason and host."""
         self[reason] += 1
-        host, told = address.rpartition(":")[0], self._told.setdefault(reason, set())
-        if host not in told and len(told) < HOSTS_MAX:
-            told.add(host)
+        host, logged = address.rpartition(":")[0], self._logged_hosts.setdefault(reason, set())
+        if host not in logged and len(logged) < HOSTS_MAX:
+            logged.add(host)
             LOGGER.warning("connection with %s: %s%s", address, reason, f": {text}" if text else "")

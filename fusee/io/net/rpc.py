@@ -41,13 +41,13 @@ class RpcChannel:
     __slots__ = (
         "connection",
         "fault",
-        "given",
-        "given_bytes",
         "has_ended",
-        "heard",
-        "heard_bytes",
+        "inbox",
+        "is_end_reported",
         "is_paused",
-        "is_told",
+        "outbox",
+        "queued_bytes",
+        "received_bytes",
         "slot",
         "taken_bytes",
         "written_bytes",
@@ -57,15 +57,15 @@ class RpcChannel:
         self.slot = slot
         self.connection = connection
         # Written by the application's thread.
-        self.given: deque[bytes] = deque()
-        self.given_bytes = 0
+        self.outbox: deque[bytes] = deque()
+        self.queued_bytes = 0
         self.taken_bytes = 0
         self.fault: SessionEnd | None = None
-        self.is_told = False
+        self.is_end_reported = False
         """Whether the application has been told of the disconnect."""
         # Written by the node's thread.
-        self.heard: deque[bytes] = deque()
-        self.heard_bytes = 0
+        self.inbox: deque[bytes] = deque()
+        self.received_bytes = 0
         self.written_bytes = 0
         self.is_paused = False
         self.has_ended = False
@@ -76,7 +76,7 @@ class RpcTransport:
 
     def __init__(self, group_id: bytes, wake_application: Wake, wake_node: Wake) -> None:
         self._group_id = group_id
-        self._up = Wakeup(wake_application, self._hear)
+        self._up = Wakeup(wake_application, self._deliver)
         self._down = Wakeup(wake_node, self._serve)
         self._new: deque[RpcChannel] = deque()
         # Used by the application's thread.
@@ -84,8 +84,8 @@ class RpcTransport:
         self._on_disconnected: Callable[[int], None]
         self._known: dict[int, RpcChannel] = {}
         # Used by the node's thread.
-        self._lines: dict[PeerConnection, RpcChannel] = {}
-        self._now: dict[int, RpcChannel] = {}
+        self._channels: dict[PeerConnection, RpcChannel] = {}
+        self._active: dict[int, RpcChannel] = {}
         self._next: dict[int, RpcChannel] = {}
 
     # ------------------------------------------------------------ the application's loop
@@ -103,15 +103,15 @@ class RpcTransport:
 
         Accepted messages arrive in order, or else `on_disconnected` is called.
         """
-        line = self._known.get(slot)
-        if line is None or line.has_ended or line.fault is not None:
+        channel = self._known.get(slot)
+        if channel is None or channel.has_ended or channel.fault is not None:
             return False
-        waiting_bytes = line.given_bytes - line.written_bytes
+        waiting_bytes = channel.queued_bytes - channel.written_bytes
         if waiting_bytes and waiting_bytes + _weight(data) > PEER_QUEUE_BYTES_MAX:
             return False
         frame = call_frame(self._group_id, data)
-        line.given_bytes += _weight(frame)
-        line.given.append(frame)
+        channel.queued_bytes += _weight(frame)
+        channel.outbox.append(frame)
         self._down.ring()
         return True
 
@@ -120,121 +120,123 @@ class RpcTransport:
 
         No more of its messages are delivered, and `on_disconnected` follows.
         """
-        line = self._known.get(slot)
-        if line is not None:
-            self._refuse(line, SessionEnd(WireFrameFault.BAD_BODY, reason))
+        channel = self._known.get(slot)
+        if channel is not None:
+            self._refuse(channel, SessionEnd(WireFrameFault.BAD_BODY, reason))
 
-    def _refuse(self, line: RpcChannel, fault: SessionEnd) -> None:
-        if line.fault is None:
-            line.fault = fault
+    def _refuse(self, channel: RpcChannel, fault: SessionEnd) -> None:
+        if channel.fault is None:
+            channel.fault = fault
             self._down.ring()
 
-    def _hear(self) -> None:
+    def _deliver(self) -> None:
         if self._on_heard is None:
             return
         while self._new:
-            line = self._new.popleft()
-            assert line.slot not in self._known, "its predecessor has not ended"
-            self._known[line.slot] = line
-        for line in list(self._known.values()):
-            self._take(line, self._on_heard)
+            channel = self._new.popleft()
+            assert channel.slot not in self._known, "its predecessor has not ended"
+            self._known[channel.slot] = channel
+        for channel in list(self._known.values()):
+            self._take(channel, self._on_heard)
 
-    def _take(self, line: RpcChannel, on_heard: Callable[[int, bytes], None]) -> None:
-        has_ended = line.has_ended  # Read this first: all earlier messages are then in the queue.
-        until_bytes = line.taken_bytes + CALLS_HEARD_ONCE_BYTES_MAX
-        for _ in range(min(len(line.heard), CALLS_HEARD_ONCE_MAX)):
-            body = line.heard.popleft()
-            line.taken_bytes += _weight(body)
-            data = self._open(line, body) if line.fault is None else None
+    def _take(self, channel: RpcChannel, on_heard: Callable[[int, bytes], None]) -> None:
+        has_ended = (
+            channel.has_ended
+        )  # Read this first: all earlier messages are then in the queue.
+        until_bytes = channel.taken_bytes + CALLS_HEARD_ONCE_BYTES_MAX
+        for _ in range(min(len(channel.inbox), CALLS_HEARD_ONCE_MAX)):
+            body = channel.inbox.popleft()
+            channel.taken_bytes += _weight(body)
+            data = self._open(channel, body) if channel.fault is None else None
             if data is not None:
-                on_heard(line.slot, data)
-            if line.taken_bytes > until_bytes:
+                on_heard(channel.slot, data)
+            if channel.taken_bytes > until_bytes:
                 break
-        if line.is_paused:
+        if channel.is_paused:
             self._down.ring()
-        if line.heard:
+        if channel.inbox:
             self._up.ring()
         elif has_ended:
-            del self._known[line.slot]
-            line.is_told = True
+            del self._known[channel.slot]
+            channel.is_end_reported = True
             self._down.ring()
-            self._on_disconnected(line.slot)
+            self._on_disconnected(channel.slot)
 
-    def _open(self, line: RpcChannel, body: bytes) -> bytes | None:
+    def _open(self, channel: RpcChannel, body: bytes) -> bytes | None:
         try:
             return bytes(verify_body(self._group_id, body))
         except BadFrame as bad:
-            self._refuse(line, SessionEnd(bad.fault, str(bad)))
+            self._refuse(channel, SessionEnd(bad.fault, str(bad)))
             return None
 
     # ------------------------------------------------------------ the node's thread
 
-    def agreed(self, connection: PeerConnection, slot: int) -> None:
+    def on_peer_identified(self, connection: PeerConnection, slot: int) -> None:
         """Create the channel for a member's new connection, and abort any older connection."""
-        line = self._lines[connection] = RpcChannel(slot, connection)
-        connection.gives_way = True
-        before = self._next.get(slot) or self._now.get(slot)
-        self._next[slot] = line
+        channel = self._channels[connection] = RpcChannel(slot, connection)
+        connection.pauses_after_large_read = True
+        before = self._next.get(slot) or self._active.get(slot)
+        self._next[slot] = channel
         if before is not None:
             before.connection.abort()
-        self._begin(line)
+        self._begin(channel)
 
-    def heard(self, connection: PeerConnection, body: bytes) -> None:
+    def on_received(self, connection: PeerConnection, body: bytes) -> None:
         """Queue a member's message for the application."""
-        line = self._lines[connection]
-        line.heard_bytes += _weight(body)
-        line.heard.append(body)
-        self._read(line)
+        channel = self._channels[connection]
+        channel.received_bytes += _weight(body)
+        channel.inbox.append(body)
+        self._read(channel)
         self._up.ring()
 
-    def emptied(self, connection: PeerConnection) -> None:
+    def on_drained(self, connection: PeerConnection) -> None:
         """Resume writing to a member."""
-        self._write(self._lines[connection])
+        self._write(self._channels[connection])
 
-    def ended(self, connection: PeerConnection) -> None:
+    def on_closed(self, connection: PeerConnection) -> None:
         """Mark a channel as closed. The application learns of it after the queued messages."""
-        line = self._lines.pop(connection)
-        if self._next.get(line.slot) is line:
-            del self._next[line.slot]  # The application never saw this channel.
-        line.has_ended = True
+        channel = self._channels.pop(connection)
+        if self._next.get(channel.slot) is channel:
+            del self._next[channel.slot]  # The application never saw this channel.
+        channel.has_ended = True
         self._up.ring()
 
     def _serve(self) -> None:
         """Write what the application has queued, and resume reading where it has made room."""
-        for line in list(self._lines.values()):
-            if line.fault is not None:
-                line.connection.refuse(line.fault)
-            self._write(line)
-            self._read(line)
-        for line in list(self._now.values()):
-            if line.is_told:
-                del self._now[line.slot]
-        for line in list(self._next.values()):
-            self._begin(line)
+        for channel in list(self._channels.values()):
+            if channel.fault is not None:
+                channel.connection.refuse(channel.fault)
+            self._write(channel)
+            self._read(channel)
+        for channel in list(self._active.values()):
+            if channel.is_end_reported:
+                del self._active[channel.slot]
+        for channel in list(self._next.values()):
+            self._begin(channel)
 
-    def _begin(self, line: RpcChannel) -> None:
+    def _begin(self, channel: RpcChannel) -> None:
         """Give a channel to the application, once it knows that the previous one has closed."""
-        if line.slot not in self._now:
-            self._now[line.slot] = line
-            del self._next[line.slot]
-            self._new.append(line)
+        if channel.slot not in self._active:
+            self._active[channel.slot] = channel
+            del self._next[channel.slot]
+            self._new.append(channel)
             self._up.ring()
-        self._read(line)
+        self._read(channel)
 
-    def _write(self, line: RpcChannel) -> None:
-        connection = line.connection
-        while line.given and not connection.is_full:
-            frame = line.given.popleft()
+    def _write(self, channel: RpcChannel) -> None:
+        connection = channel.connection
+        while channel.outbox and not connection.is_full:
+            frame = channel.outbox.popleft()
             connection.write(frame)
-            line.written_bytes += _weight(frame)
+            channel.written_bytes += _weight(frame)
 
-    def _read(self, line: RpcChannel) -> None:
+    def _read(self, channel: RpcChannel) -> None:
         """Pause reading from a member while the application is behind (PL-3)."""
-        has_room = line.heard_bytes - line.taken_bytes <= CALLS_HEARD_BYTES_MAX
-        is_wanted = has_room and self._now.get(line.slot) is line
-        if is_wanted is line.is_paused:
-            line.is_paused = not is_wanted
-            line.connection.read(is_wanted=is_wanted)
+        has_room = channel.received_bytes - channel.taken_bytes <= CALLS_HEARD_BYTES_MAX
+        is_wanted = has_room and self._active.get(channel.slot) is channel
+        if is_wanted is channel.is_paused:
+            channel.is_paused = not is_wanted
+            channel.connection.read(is_wanted=is_wanted)
 
 
 def _weight(data: bytes) -> int:

@@ -39,7 +39,7 @@ class TlsFiles(msgspec.Struct, frozen=True):
     authority: Path
 
 
-LOOK_S = 60
+CHECK_S = 60
 """How often a node checks its certificate files when there are no new connections."""
 WARN_S = 86_400
 SOON_S = 14 * 86_400
@@ -65,12 +65,12 @@ class Tls:
         self.expires_at_s: float
         """The Unix time at which the certificate expires."""
         self._files = files
-        self._seen = _seen(files)
+        self._fingerprint = _fingerprint_of(files)
         self._calling: ssl.SSLContext
         self._current: ssl.SSLContext
         self._soon_s: float
         """The Unix time at which the expiry warnings start."""
-        self._looked_at_s = self._warned_at_s = 0.0
+        self._checked_at_s = self._warned_at_s = 0.0
         self._take(*_load(files))
         self.listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
         """The listener's permanent context. It switches each handshake to the newest context."""
@@ -101,11 +101,11 @@ class Tls:
             shown = connection.getpeercert()
         except ValueError:
             return False  # The connection is broken, and its transport has yet to report that.
-        return is_all_kept and _end_of(shown or {}) > self._looked_at_s
+        return is_all_kept and _end_of(shown or {}) > self._checked_at_s
 
     def refresh(self) -> None:
         """Reload the files if they have changed. Unusable files are logged once."""
-        if _seen(self._files) == self._seen:
+        if _fingerprint_of(self._files) == self._fingerprint:
             return
         try:
             self.reload()
@@ -116,14 +116,14 @@ class Tls:
         else:
             LOGGER.info("%s was renewed", self._files.certificate)
 
-    def look(self, now_s: float) -> None:
+    def tick(self, now_s: float) -> None:
         """Reload changed files, and warn if the certificate expires soon. Call on every tick.
 
         `now_s` is the Unix time.
         """
-        if abs(now_s - self._looked_at_s) < LOOK_S:
+        if abs(now_s - self._checked_at_s) < CHECK_S:
             return
-        self._looked_at_s = now_s
+        self._checked_at_s = now_s
         self.refresh()
         # abs() allows for a clock that was set back.
         if now_s >= self._soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
@@ -137,7 +137,9 @@ class Tls:
 
     def reload(self) -> None:
         """Reload the files. Raises `TlsRefused`, in which case the old ones stay in use."""
-        self._seen = _seen(self._files)  # First, so that a concurrent write is seen as a change.
+        self._fingerprint = _fingerprint_of(
+            self._files
+        )  # First, so that a concurrent write is seen as a change.
         try:
             loaded = _load(self._files)
         except TlsRefused:
@@ -154,8 +156,8 @@ class Tls:
         self._current, self._calling = listening, calling
         self.names = names_of(certificate)
         self.expires_at_s = _end_of(certificate)
-        life_s = self.expires_at_s - ssl.cert_time_to_seconds(certificate["notBefore"])
-        self._soon_s = self.expires_at_s - min(SOON_S, life_s / _SOON_PART)
+        lifetime_s = self.expires_at_s - ssl.cert_time_to_seconds(certificate["notBefore"])
+        self._soon_s = self.expires_at_s - min(SOON_S, lifetime_s / _SOON_PART)
         self._warned_at_s = 0.0
 
     def _hand_over(self, handshake: Any, name: str | None, context: ssl.SSLContext) -> None:
@@ -183,7 +185,7 @@ def _end_of(certificate: dict[str, Any]) -> float:
     return float(ssl.cert_time_to_seconds(certificate["notAfter"]))
 
 
-def _seen(files: TlsFiles) -> list[tuple[int, ...] | None]:
+def _fingerprint_of(files: TlsFiles) -> list[tuple[int, ...] | None]:
     """Return a fingerprint that changes when a file, or the target of its symlink, changes."""
     found: list[tuple[int, ...] | None] = []
     for path in (files.authority, files.certificate, files.key):

@@ -148,7 +148,7 @@ def _copies(device: Device, stored: SuperblockVersion, copies: Iterable[int]) ->
     return sb.COPY_COUNT - len(bad)
 
 
-def saving(
+def superblock_writes(
     device: Device, superblock: Superblock, before: SuperblockVersion
 ) -> Saving[SuperblockVersion]:
     """Yield the writes that replace the superblock `before`, and return the new version.
@@ -176,8 +176,8 @@ def _write_here(device: Device, steps: Saving[T]) -> T:
 def save_superblock(
     device: Device, superblock: Superblock, before: SuperblockVersion
 ) -> SuperblockVersion:
-    """Replace the superblock `before` synchronously. See `saving`."""
-    return _write_here(device, saving(device, superblock, before))
+    """Replace the superblock `before` synchronously. See `superblock_writes`."""
+    return _write_here(device, superblock_writes(device, superblock, before))
 
 
 # ---------------------------------------------------------------- formatting

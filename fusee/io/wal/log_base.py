@@ -56,7 +56,7 @@ class WriteAheadLog(Generic[W]):
         """Whether new starts should be refused for lack of space. Queries the file system."""
         return self._lacks_space or is_storage_low(self._device)
 
-    def check_there(self) -> None:
+    def check_files_exist(self) -> None:
         """Raise OSError if the superblock or the current segment was removed or replaced.
 
         Writes to a removed file succeed, but the system discards the file when it is closed.

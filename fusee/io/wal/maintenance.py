@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from fusee.log.segment_writer import SegmentPlan
 
 LOGGER = logger("fusee")
-SPACE_LOOK_S = 1.0
+SPACE_CHECK_S = 1.0
 """The interval between checks of free space, and between attempts to create a segment."""
-FULL_LOOK_S = 10.0
+FULL_RETRY_S = 10.0
 """The retry interval after a full disk. It is longer, as an attempt may write a whole segment."""
-_SPACE_LOOK_NS = int(SPACE_LOOK_S * 1e9)
+_SPACE_CHECK_NS = int(SPACE_CHECK_S * 1e9)
 
 
 class LogMaintenance:
@@ -33,7 +33,7 @@ class LogMaintenance:
         self,
         log: WriteAheadLog[Any] | None,
         loop: asyncio.AbstractEventLoop,
-        surroundings: Environment,
+        environment: Environment,
         wake: Callable[[Callable[[], None]], object],
         stop: Callable[[BaseException], None],
         on_space: Callable[[bool], None],
@@ -44,26 +44,26 @@ class LogMaintenance:
         self._loop = loop
         self._wake = wake
         self._stop = stop
-        self._run_apart = surroundings.run_apart
-        self._monotonic_ns = surroundings.clock.monotonic_ns
+        self._run_apart = environment.run_apart
+        self._monotonic_ns = environment.clock.monotonic_ns
         self._working = False
-        self._making: BackgroundJob | None = None
+        self._job: BackgroundJob | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._warned = False
         self._space_due_ns = 0
         self._plan_due_ns = 0
-        self._again: asyncio.TimerHandle | None = None
+        self._space_timer: asyncio.TimerHandle | None = None
         if log is not None:
-            log.on_segment_due = lambda: loop.call_soon(self.look)
-            self._look_at_space()
+            log.on_segment_due = lambda: loop.call_soon(self.tick)
+            self._check_space()
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Check free space and start creating the next segment, if either is due."""
         if self._log is None or self._log.failed is not None:
             return
         now_ns = self._monotonic_ns()
         if now_ns >= self._space_due_ns:
-            self._look_at_space()
+            self._check_space()
         if self._log.failed is not None or self._working or now_ns < self._plan_due_ns:
             return
         preparation = self._log.plan_ahead()
@@ -72,31 +72,33 @@ class LogMaintenance:
         self._working = True
         # Use a new thread: it is needed only every 64 MiB, and must not queue behind steps.
         try:
-            self._making = self._run_apart(lambda: self._make(preparation), "fusee-segment")
+            self._job = self._run_apart(lambda: self._make(preparation), "fusee-segment")
         except RuntimeError as error:
             # Retry later. Filling the segment inline would delay a replica's heartbeats.
-            self._made(preparation, NotBegun(errno.EAGAIN, str(error)))
+            self._on_segment_made(preparation, NotBegun(errno.EAGAIN, str(error)))
 
-    def _look_at_space(self) -> None:
+    def _check_space(self) -> None:
         """Check that the files exist, and report whether space is low."""
         assert self._log is not None
-        self._space_due_ns = self._monotonic_ns() + _SPACE_LOOK_NS
+        self._space_due_ns = self._monotonic_ns() + _SPACE_CHECK_NS
         try:
-            self._log.check_there()
+            self._log.check_files_exist()
             is_low = self._log.is_storage_low
         except OSError as error:
             self._log.fail(error)
             self._stop(error)
             return
         self._on_space(is_low)
-        if self._again is not None:
-            self._again.cancel()
+        if self._space_timer is not None:
+            self._space_timer.cancel()
         # Set a timer: an engine that refuses all work may have no more turns to call this.
-        self._again = self._loop.call_later(SPACE_LOOK_S, self._look_again) if is_low else None
+        self._space_timer = (
+            self._loop.call_later(SPACE_CHECK_S, self._recheck_space) if is_low else None
+        )
 
-    def _look_again(self) -> None:
+    def _recheck_space(self) -> None:
         self._space_due_ns = 0
-        self.look()
+        self.tick()
 
     def _make(self, preparation: SegmentPlan) -> None:
         assert self._log is not None
@@ -105,41 +107,41 @@ class LogMaintenance:
             self._log.carry_out(preparation)
         except BaseException as error:
             failure = error
-        self._wake(lambda: self._made(preparation, failure))
+        self._wake(lambda: self._on_segment_made(preparation, failure))
 
-    def _made(self, preparation: SegmentPlan, failure: BaseException | None) -> None:
+    def _on_segment_made(self, preparation: SegmentPlan, failure: BaseException | None) -> None:
         log = self._log
         self._working = False
         if log is None:
             return  # The log was closed meanwhile. The next open finds the file.
         if failure is not None:
-            again_s = FULL_LOOK_S if isinstance(failure, StorageFull) else SPACE_LOOK_S
+            again_s = FULL_RETRY_S if isinstance(failure, StorageFull) else SPACE_CHECK_S
             self._plan_due_ns = self._monotonic_ns() + int(again_s * 1e9)
-            self._tell_why(failure)
+            self._report_failure(failure)
         log.adopt(preparation, failure)
         if log.failed is not None:
             self._stop(log.failed)
         else:
-            self._look_at_space()
+            self._check_space()
 
-    def _tell_why(self, failure: BaseException) -> None:
+    def _report_failure(self, failure: BaseException) -> None:
         """After a temporary failure to create a segment, warn once and schedule a retry."""
         if isinstance(failure, NotBegun):
             # Set a timer: an engine whose batch waits for the segment has no more turns.
-            self._retry = self._loop.call_later(SPACE_LOOK_S, self._plan_again)
+            self._retry = self._loop.call_later(SPACE_CHECK_S, self._plan_again)
             if not self._warned:
                 LOGGER.warning("the next log segment cannot be made yet: %s", failure)
         self._warned = isinstance(failure, NotBegun)
 
     def _plan_again(self) -> None:
         self._plan_due_ns = 0
-        self.look()
+        self.tick()
 
     def close(self) -> None:
         """Wait a bounded time for a segment that is being created in the directory."""
-        for timer in (self._again, self._retry):
+        for timer in (self._space_timer, self._retry):
             if timer is not None:
                 timer.cancel()
-        if self._making is not None:
-            self._making.join(5.0)
+        if self._job is not None:
+            self._job.join(5.0)
         self._log = None

@@ -140,14 +140,16 @@ def read_whole(device: Device) -> WholeLog:
     if not superblock.is_of_group:
         _check_used(superblock)
         base = superblock.base
-        return WholeLog(superblock, BatchId(base.op, base.hash), _lone_batches(device, superblock))
-    remains = read_remains(device)
-    if remains.log.damaged or not remains.end.is_certain:
-        raise DirectoryRefused(
-            f"op {remains.last_op() + 1}: this log is damaged, and only its group can repair it."
-            " Copy another replica's directory instead"
+        return WholeLog(
+            superblock, BatchId(base.op, base.hash), _standalone_batches(device, superblock)
         )
-    return WholeLog(superblock, remains.begin, remains.batches())
+    replica_log = read_remains(device)
+    if replica_log.log.damaged or not replica_log.end.is_certain:
+        raise DirectoryRefused(
+            f"op {replica_log.last_op() + 1}: this log is damaged, and only its group"
+            " can repair it. Copy another replica's directory instead"
+        )
+    return WholeLog(superblock, replica_log.begin, replica_log.batches())
 
 
 def read_remains(device: Device) -> ReadOnlyLog:
@@ -162,7 +164,7 @@ def read_remains(device: Device) -> ReadOnlyLog:
     return ReadOnlyLog(device, scan, scan.run())
 
 
-def _lone_batches(device: Device, superblock: Superblock) -> Iterator[Batch]:
+def _standalone_batches(device: Device, superblock: Superblock) -> Iterator[Batch]:
     scan = LogScan(device.read, device.files(), superblock)
     yield from scan.batches()
     if not scan.confirm(device.read).is_certain:

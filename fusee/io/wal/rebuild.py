@@ -76,7 +76,7 @@ def rebuild_log(
 
     for name in leftovers:
         device.rename(name, segment_name(first_number))  # Which is replaced next.
-    writer = _Writer(device, superblock, sizes, first_number, first_seq)
+    writer = _RebuildWriter(device, superblock, sizes, first_number, first_seq)
     _write_log(device, writer, salvaged, superblock)
 
     base = superblock.base
@@ -140,7 +140,7 @@ def _doubt(salvaged: SalvagedLog, superblock: Superblock) -> UncertainOps | None
 
 
 def _write_log(
-    device: Device, writer: _Writer, salvaged: SalvagedLog, superblock: Superblock
+    device: Device, writer: _RebuildWriter, salvaged: SalvagedLog, superblock: Superblock
 ) -> None:
     log_gen, view = superblock.log_gen, superblock.log_view
     head, written_op = salvaged.head, superblock.base.op
@@ -176,7 +176,7 @@ def _read_again(device: Device, survivor: SalvagedBatch) -> Batch:
     return batch
 
 
-class _Writer:
+class _RebuildWriter:
     """Fills one new segment after another in memory, and creates each file in one step."""
 
     def __init__(

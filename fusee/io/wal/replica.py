@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import StorageFull
-from fusee.io.wal.files import saving
+from fusee.io.wal.files import superblock_writes
 from fusee.io.wal.log_base import WriteAheadLog
 from fusee.log import superblock as sb
 from fusee.log.bracket import BracketNote, bracket_gen
@@ -70,7 +70,7 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
         self._waiting: deque[tuple[Steps, Done]] = deque()
         """The duty in progress, followed by the queued ones."""
         self._is_writing = False
-        self._is_turning = False
+        self._is_running_queue = False
 
     @property
     def busy(self) -> bool:
@@ -80,13 +80,13 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
     def _add(self, steps: Steps, on_done: Done) -> None:
         self._check_running()
         self._waiting.append((steps, on_done))
-        self._turn()
+        self._run_queue()
 
-    def _turn(self) -> None:
+    def _run_queue(self) -> None:
         """Run queued duties until a write is in flight or the next segment is needed."""
-        if self._is_turning or self._is_writing:
+        if self._is_running_queue or self._is_writing:
             return
-        self._is_turning = True
+        self._is_running_queue = True
         try:
             while self._waiting and self.failed is None and not self._is_writing:
                 steps, on_done = self._waiting[0]
@@ -105,24 +105,24 @@ class QueuedLog(WriteAheadLog[ReplicaWriter]):
                     self._submitter.submit(*write, self._written)
         finally:
             # This also runs after an interrupt, which the submitter reports and then raises.
-            self._is_turning = False
+            self._is_running_queue = False
             if self.failed is not None:
-                self._give_up(self.failed)
+                self._fail_queued(self.failed)
 
     def _written(self, error: BaseException | None) -> None:
         self._is_writing = False
         if error is not None:
             self.fail(error)
-        self._turn()
+        self._run_queue()
 
-    def _give_up(self, cause: BaseException) -> None:
+    def _fail_queued(self, cause: BaseException) -> None:
         """Fail all queued duties. Their writes may or may not be durable."""
         waiting, self._waiting = self._waiting, deque()
         for _, on_done in waiting:
             on_done(cause)
 
 
-def nobody_waits(_: BaseException | None) -> None:
+def _ignore_result(_: BaseException | None) -> None:
     """Ignore the result of an internal write. If it failed, the log has already stopped."""
 
 
@@ -238,14 +238,14 @@ class ReplicaLog(QueuedLog):
             self._content.log.append(batch, place)
         on_done(self.failed)
         if self._waiting:
-            self._turn()
+            self._run_queue()
 
     # ------------------------------------------------------------ duties
 
     def _carry_out(self, duty: Duty) -> Steps:
         match duty:
             case Save():
-                return self._promise(duty)
+                return self._save_views(duty)
             case Write():
                 return self._write(duty.batches)
             case Stage():
@@ -257,7 +257,7 @@ class ReplicaLog(QueuedLog):
             case Keep():
                 return self._keep(duty)
 
-    def _promise(self, duty: Save) -> Steps:
+    def _save_views(self, duty: Save) -> Steps:
         log_view, vouch, unknown = duty.log_view, duty.vouch, duty.unknown
         content = self._content
         if content.view > log_view:
@@ -282,7 +282,7 @@ class ReplicaLog(QueuedLog):
         before = self.superblock
         assert superblock.view >= before.view, "the saved view must not decrease (J3)"
         assert superblock.log_view >= before.log_view, "the saved log view must not decrease (J3)"
-        steps = saving(self._device, superblock, self._stored)
+        steps = superblock_writes(self._device, superblock, self._stored)
         while True:
             try:
                 offset, data = next(steps)
@@ -296,12 +296,14 @@ class ReplicaLog(QueuedLog):
         assert content.log.head == BatchId(first.op - 1, first.prev), "not the next batch"
         view = self.superblock.log_view
         places: list[FramePosition] = []
-        yield from self._lay([batch_frame(b, content.log_gen, view) for b in batches], places)
+        yield from self._write_frames(
+            [batch_frame(b, content.log_gen, view) for b in batches], places
+        )
         for batch, place in zip(batches, places, strict=True):
             content.log.append(identity_of(batch), place)
 
     def _seal(self) -> Steps:
-        yield from self._lay([self._new_seal()], [])
+        yield from self._write_frames([self._new_seal()], [])
 
     def _new_seal(self) -> NewFrame:
         return seal_frame(self.head, self._content.log_gen, self.superblock.log_view)
@@ -316,14 +318,14 @@ class ReplicaLog(QueuedLog):
             return
         places: list[FramePosition] = []
         frame = batch_frame(batch, content.log_gen, self.superblock.log_view)
-        yield from self._lay([frame, self._new_seal()], places)
+        yield from self._write_frames([frame, self._new_seal()], places)
         content.log.mend(identity_of(batch), places[0])
         content.log.name(BatchId(batch.op - 1, batch.prev))
 
     def _stage(self, duty: Stage) -> Steps:
         view = self.superblock.view
         frames = (yield from self._begin(duty.base, view)) if duty.after == duty.base else []
-        yield from self._lay_bracket(frames, duty.after, duty.batches, view)
+        yield from self._write_bracket(frames, duty.after, duty.batches, view)
 
     def _install(self, duty: Install) -> Steps:
         content = self._content
@@ -334,15 +336,15 @@ class ReplicaLog(QueuedLog):
         assert bracket.stretch.base == duty.base, "the staged bracket has another base"
         bracket.view, bracket.start = duty.view, duty.start
         if duty.checkpoint is not None:
-            yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view)
-            yield from self._begin_anew(duty, duty.checkpoint)
+            yield from self._write_bracket(frames, duty.staged, duty.batches, duty.view)
+            yield from self._restart_at_checkpoint(duty, duty.checkpoint)
             return
         note = BracketNote(duty.base, duty.head, duty.start, content.log_gen)
         commit = commit_frame(note, bracket.log_gen, duty.view)
-        yield from self._lay_bracket(frames, duty.staged, duty.batches, duty.view, commit)
+        yield from self._write_bracket(frames, duty.staged, duty.batches, duty.view, commit)
         content.adopt(bracket)
 
-    def _begin_anew(self, duty: Install, checkpoint: Checkpoint) -> Steps:
+    def _restart_at_checkpoint(self, duty: Install, checkpoint: Checkpoint) -> Steps:
         """Restart the log at a checkpoint, in one write of the superblock (C-3, C-6).
 
         This bracket has no commit frame. It takes effect only when the superblock points to it.
@@ -407,7 +409,7 @@ class ReplicaLog(QueuedLog):
         bracket.begins_at = LogBase(*place, base.op, base.hash, *after, log_gen + 1)
         return [begin_frame(note, log_gen, view)]
 
-    def _lay_bracket(
+    def _write_bracket(
         self,
         frames: list[NewFrame],
         after: BatchId,
@@ -423,13 +425,13 @@ class ReplicaLog(QueuedLog):
         if commit is not None:
             frames.append(commit)
         places: list[FramePosition] = []
-        yield from self._lay(frames, places)
+        yield from self._write_frames(frames, places)
         for batch, place in zip(batches, places[first:], strict=False):
             bracket.stretch.append(identity_of(batch), place)
 
     # ------------------------------------------------------------ frames and segments
 
-    def _lay(self, frames: list[NewFrame], places: list[FramePosition]) -> Steps:
+    def _write_frames(self, frames: list[NewFrame], places: list[FramePosition]) -> Steps:
         """Write frames, and append the position of each to `places`."""
         writer = self._writer
         while (start := len(places)) < len(frames):
@@ -480,12 +482,12 @@ class ReplicaLog(QueuedLog):
         if error is None:
             self._writer.adopt(preparation)
             if self.failed is None:
-                self._waiting.append((self._note_segment(), nobody_waits))
+                self._waiting.append((self._note_segment(), _ignore_result))
         else:
             self._writer.abandon(preparation)
             if not isinstance(error, NotBegun | StorageFull):
                 self.fail(error)
-        self._turn()
+        self._run_queue()
 
     def _note_segment(self) -> Steps:
         """Record the next segment in the superblock before its first use, to detect its loss."""

@@ -209,7 +209,7 @@ def _open(
             " rejoin under its old identity: replace the replica."
         )
     stored, repaired = loaded
-    _check_speaks(stored.superblock)
+    _check_active_member(stored.superblock)
     ensure_first_segment(device, stored.superblock, sizes)
     known = stored.superblock
     if made.op > known.checkpoint.op:
@@ -225,7 +225,7 @@ def _open(
         scan, end = _scan(device, stored.superblock, reads_ahead=reads_ahead)
     booted = next_boot(scan.superblock, end, scan.headers[-1].number, life)
     if len(booted.members) == 1:
-        _check_alone(device, scan, end, stored.superblock)
+        _check_group_of_one(device, scan, end, stored.superblock)
         booted = msgspec.structs.replace(booted, unknown=None)
     tail = read_tail(device.read, scan, kept_batches)
     # If this open advanced the base, the older segments are recycled at the next open.
@@ -260,7 +260,7 @@ def _scan(
         return scan, scan.run()
 
 
-def _check_speaks(superblock: Superblock) -> None:
+def _check_active_member(superblock: Superblock) -> None:
     """Refuse a directory that is not a member's, or whose member is barred."""
     if not superblock.is_of_group:
         raise DirectoryRefused(
@@ -279,7 +279,9 @@ def _covered(_: BaseException | None) -> None:
     """Ignore the seal's result. If it failed, the log has stopped and its next duty raises."""
 
 
-def _check_alone(device: Device, scan: ReplicaScan, end: LogEnd, superblock: Superblock) -> None:
+def _check_group_of_one(
+    device: Device, scan: ReplicaScan, end: LogEnd, superblock: Superblock
+) -> None:
     """Recover a group of one by the standalone rules, because it has no peer to ask (S-10).
 
     Damage refuses the open. A doubtful frame ends the log if a second scan gives the same result.

@@ -96,7 +96,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         self._log_view = stored.superblock.log_view
         self._held: _Held | None = None
         self._writing_seq = 0
-        self._on_done: Done = _nobody
+        self._on_done: Done = _no_write
 
     @classmethod
     def open(
@@ -428,5 +428,5 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         self._log_view = superblock.log_view
 
 
-def _nobody(error: BaseException | None) -> None:
+def _no_write(error: BaseException | None) -> None:
     raise AssertionError("a write completed that was never submitted")

@@ -14,8 +14,7 @@ import msgspec
 from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.net.peers import Peers
-from fusee.io.wal.bootstrap import BootstrapPoint as GroupFounded
-from fusee.io.wal.bootstrap import found_group, new_learner
+from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_learner
 from fusee.io.wal.files import check_blank, format_directory, load_superblock
 from fusee.io.wal.reservation import Reservation, found_member, load_reservation, save_reservation
 from fusee.log.superblock import Checkpoint
@@ -72,7 +71,7 @@ class UninitializedNode:
         self,
         device: Device,
         me: ReplicaIdentity,
-        surroundings: Environment,
+        environment: Environment,
         checkpoint: Callable[[], Checkpoint] = Checkpoint,
     ) -> None:
         """`checkpoint` returns the initial checkpoint of a group created from this log (F-4).
@@ -83,7 +82,7 @@ class UninitializedNode:
         """Resolves when the directory has joined a group, and fails if the disk does."""
         self._device = device
         self._me = me
-        self._surroundings = surroundings
+        self._environment = environment
         self._checkpoint = checkpoint
         loaded = load_superblock(device)
         alone = loaded[0].superblock if loaded is not None else None
@@ -108,7 +107,7 @@ class UninitializedNode:
         try:
             match question:
                 case GetStatus():
-                    return self._standing()
+                    return self._status()
                 case Reserve():
                     return self._reserve(question)
                 case CreateGroup() | BecomeLearner() if question.format_level > NEWEST_LEVEL:
@@ -117,9 +116,9 @@ class UninitializedNode:
                         RequestRefusalReason.LEVEL_NOT_READ, f"{text}: upgrade Fusee on it"
                     )
                 case CreateGroup():
-                    return self._found(question)
+                    return self._create_group(question)
                 case BecomeLearner():
-                    return self._learn(question)
+                    return self._become_learner(question)
                 case Release():
                     return self._release(question)
                 case _:
@@ -137,23 +136,23 @@ class UninitializedNode:
                 RequestRefusalReason.FAILED, f"the disk of {self._me.name} failed: {error}"
             )
 
-    def _standing(self) -> StatusReply:
+    def _status(self) -> StatusReply:
         me, reserved = self._me, self._reserved
-        standing = StatusReply(
+        status = StatusReply(
             cluster=me.cluster,
             name=me.name,
             address=me.address,
             version=me.version,
             status=ReplicaCondition.BLANK,
-            at_us=self._surroundings.clock.wall_us(),
+            at_us=self._environment.clock.wall_us(),
             named=me.replicas,
             readable_level=NEWEST_LEVEL,
             format_level=self._format_level,
         )
         if reserved is None:
-            return standing
+            return status
         return msgspec.structs.replace(
-            standing,
+            status,
             group_id=reserved.group_id,
             slot=reserved.slot,
             incarnation=reserved.incarnation,
@@ -164,15 +163,15 @@ class UninitializedNode:
         """Reserve the directory for a slot. A repeated request gets the same answer (F-1)."""
         reserved = self._reserved
         if reserved is None:
-            incarnation = self._surroundings.entropy(16)
+            incarnation = self._environment.entropy(16)
             reserved = Reservation(asked.group_id, asked.slot, incarnation)
             save_reservation(self._device, reserved)
             self._reserved = reserved
         elif (reserved.group_id, reserved.slot) != (asked.group_id, asked.slot):
-            return self._no_other(reserved)
+            return self._refuse_other_group(reserved)
         return Reserved(reserved.incarnation)
 
-    def _found(self, asked: CreateGroup) -> GroupCreated | RequestRefusal:
+    def _create_group(self, asked: CreateGroup) -> GroupCreated | RequestRefusal:
         """Become a member, if the table lists this directory in its reserved slot (F-2)."""
         name, reserved = self._me.name, self._reserved
         if reserved is None:
@@ -180,7 +179,7 @@ class UninitializedNode:
                 RequestRefusalReason.NOT_RESERVED, f"{name} was not reserved for this group"
             )
         if reserved.group_id != asked.group_id:
-            return self._no_other(reserved)
+            return self._refuse_other_group(reserved)
         if (
             not is_table(asked.members)
             or reserved.slot >= len(asked.members)
@@ -195,14 +194,14 @@ class UninitializedNode:
                 self._device, asked.members, self._checkpoint(), asked.format_level
             )
         else:
-            founded = GroupFounded(
+            founded = BootstrapPoint(
                 asked.group_id, asked.head, asked.shard_count, asked.format_level
             )
             found_member(self._device, reserved, founded, asked.members)
         self._end()
         return GroupCreated(founded.head, founded.shard_count)
 
-    def _learn(self, asked: BecomeLearner) -> GroupCreated | RequestRefusal:
+    def _become_learner(self, asked: BecomeLearner) -> GroupCreated | RequestRefusal:
         """Become a learner of an existing group, which later makes it a member (M-8)."""
         name, reserved, own = self._me.name, self._reserved, asked.own
         if reserved is None or self._has_log:
@@ -210,7 +209,7 @@ class UninitializedNode:
                 RequestRefusalReason.NOT_RESERVED, f"{name} was not reserved for this group"
             )
         if (reserved.group_id, reserved.slot) != (asked.group_id, own.slot):
-            return self._no_other(reserved)
+            return self._refuse_other_group(reserved)
         if own.incarnation != reserved.incarnation or not has_room(asked.members, own):
             return RequestRefusal(
                 RequestRefusalReason.BAD_TABLE, f"{name} does not fit into the member table"
@@ -221,7 +220,7 @@ class UninitializedNode:
                 f"{name} is already in the member table. If an init was interrupted, fusee cluster"
                 " init finishes it. Otherwise start the replica on a completely empty directory",
             )
-        group = GroupFounded(
+        group = BootstrapPoint(
             asked.group_id, shard_count=asked.shard_count, format_level=asked.format_level
         )
         new = new_learner(group, asked.epoch, asked.members, own)
@@ -240,13 +239,13 @@ class UninitializedNode:
         reserved = self._reserved
         if reserved is not None:
             if reserved.group_id != asked.group_id:
-                return self._no_other(reserved)
+                return self._refuse_other_group(reserved)
             if not self._has_log:
                 save_reservation(self._device, None)
                 self._reserved = None
         return Released()
 
-    def _no_other(self, reserved: Reservation) -> RequestRefusal:
+    def _refuse_other_group(self, reserved: Reservation) -> RequestRefusal:
         return RequestRefusal(
             RequestRefusalReason.RESERVED,
             f"{self._me.name} is reserved for slot {reserved.slot} of group"
@@ -273,7 +272,7 @@ class _NoGroup:
 async def await_founding(
     device: Device,
     me: ReplicaIdentity,
-    surroundings: Environment,
+    environment: Environment,
     host: str,
     port: int,
     tls: Tls | None = None,
@@ -287,9 +286,9 @@ async def await_founding(
     so that the node can bind the address. Raises `DirectoryRefused`, or OSError if the address
     cannot be bound or the disk fails.
     """
-    blank = UninitializedNode(device, me, surroundings, checkpoint)
-    nobody = LocalIdentity(me.cluster, 0, bytes(16), me.version)
-    peers = Peers(nobody, _NoGroup(), surroundings.random, tls, desk=blank)
+    blank = UninitializedNode(device, me, environment, checkpoint)
+    identity = LocalIdentity(me.cluster, 0, bytes(16), me.version)
+    peers = Peers(identity, _NoGroup(), environment.random, tls, handler=blank)
     try:
         await peers.listen(host, port)
         on_waiting()

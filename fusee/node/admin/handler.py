@@ -63,7 +63,7 @@ class AdminHandler:
         """Answer one request."""
         match question:
             case GetStatus():
-                return self._standing()
+                return self._status()
             case GetViewHistory():
                 return self._history()
             case RunsRequest():
@@ -102,8 +102,8 @@ class AdminHandler:
         """Return whether an interrupted init has already put this replica in that slot (F-1)."""
         return (self._me.group_id, self._me.slot) == (group_id, slot)
 
-    def _standing(self) -> StatusReply:
-        me, status = self._me, self._node.watched.status()
+    def _status(self) -> StatusReply:
+        me, status = self._me, self._node.tracker.status()
         return StatusReply(
             cluster=me.cluster,
             name=self._name,
@@ -129,7 +129,7 @@ class AdminHandler:
             undecided=_undecided(self._node.replica.state),
             peers=tuple(_peer(peer, status.head_op) for peer in status.peers),
             stopped=status.stopped[:400],
-            coming=self._node.watched.coming,
+            coming=self._node.tracker.coming,
             learners=tuple(_peer(one, status.head_op) for one in status.learners),
             clock_ms=_whole(status.clock_ms),
             is_full=status.is_full,
@@ -158,7 +158,7 @@ class AdminHandler:
                 one.views_failed,
                 one.by,
             )
-            for one in self._node.watched.history
+            for one in self._node.tracker.history
         ]
         return ViewHistoryReply(tuple(views))
 
@@ -166,7 +166,7 @@ class AdminHandler:
         refused = self._refused(asked)
         if refused is not None:
             return refused
-        if not self._node.watched.status().is_leading:
+        if not self._node.tracker.status().is_leading:
             return RequestRefusal(
                 RequestRefusalReason.NOT_LEADING,
                 f"{self._name} is not the primary of view {asked.view}",
@@ -176,7 +176,7 @@ class AdminHandler:
                 RequestRefusalReason.NOT_LEADING,
                 f"slot {asked.to} is not another replica of this group",
             )
-        self._node.watched.asked_by = asked.by
+        self._node.tracker.asked_by = asked.by
         return await self._handovers.begin(asked.to, asked.grace_ms / 1000)
 
     def _drain(self, asked: Drain) -> OperationStarted | RequestRefusal:
@@ -184,19 +184,19 @@ class AdminHandler:
             return RequestRefusal(
                 RequestRefusalReason.OTHER_GROUP, f"{self._name} does not belong to this group"
             )
-        self._node.watched.is_drained = asked.is_drained
+        self._node.tracker.is_drained = asked.is_drained
         return OperationStarted()
 
     def _leave_view(self, asked: LeaveView) -> OperationStarted | RequestRefusal:
         refused = self._refused(asked)
         if refused is not None:
             return refused
-        if self._node.watched.status().primary == self._me.slot:
+        if self._node.tracker.status().primary == self._me.slot:
             return RequestRefusal(
                 RequestRefusalReason.LEADING,
                 f"{self._name} is the primary of view {asked.view} itself",
             )
-        self._node.watched.asked_by = asked.by
+        self._node.tracker.asked_by = asked.by
         self._node.leave_view(asked.view)
         return OperationStarted()
 
@@ -208,8 +208,8 @@ class AdminHandler:
                 RequestRefusalReason.NOT_OPEN,
                 f"{self._name} is not in a view change; check fusee cluster status",
             )
-        self._node.watched.asked_by = asked.by
-        self._node.watched.note_decision()
+        self._node.tracker.asked_by = asked.by
+        self._node.tracker.note_decision()
         return OperationStarted()
 
     def _no_group(self) -> RequestRefusal:
@@ -219,7 +219,7 @@ class AdminHandler:
 
     def _refused(self, asked: HandOver | LeaveView) -> RequestRefusal | None:
         """Return a refusal if the request names another group or view, else None."""
-        view = self._node.watched.status().view
+        view = self._node.tracker.status().view
         if asked.group_id != self._me.group_id:
             return self._no_group()
         if asked.view != view:

@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from fusee.node.group_node import GroupNode
 
 LOGGER = logger("fusee")
-Tell = Callable[[tuple[InterruptedStep, ...]], None]
+ReportInterrupted = Callable[[tuple[InterruptedStep, ...]], None]
 """Receives the steps that were interrupted. May be called from any thread."""
-OnAsked = Callable[[int, float, Tell], None]
+OnAsked = Callable[[int, float, ReportInterrupted], None]
 """Receives the successor's slot, the grace period in seconds, and the callback for the result."""
 
 
@@ -38,7 +38,7 @@ class HandoverBridge:
         self._wake_engine = wake_engine
         self._wake_node = wake_node
         self._on_asked: OnAsked = _nothing_runs
-        self._going: dict[int, asyncio.Task[OperationStarted]] = {}
+        self._in_progress: dict[int, asyncio.Task[OperationStarted]] = {}
         """The handovers in progress, by view. One may outlast its view by its grace (HO-5)."""
 
     def listen(self, on_asked: OnAsked) -> None:
@@ -49,49 +49,49 @@ class HandoverBridge:
 
     async def begin(self, slot: int, grace_s: float) -> OperationStarted:
         """Start a handover, or join the one in progress. Return once the node is handing over."""
-        going = self._going.get(self._node.replica.state.view) or self._start(slot, grace_s)
+        task = self._in_progress.get(self._node.replica.state.view) or self._start(slot, grace_s)
         # The handover continues if the operator disconnects.
-        return await asyncio.shield(going)
+        return await asyncio.shield(task)
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Hand over if this primary is unhealthy and a backup is not (GN-10). Call each tick."""
-        if self._node.replica.state.view in self._going:
+        if self._node.replica.state.view in self._in_progress:
             return
-        slot = self._node.passing.fitter()
+        slot = self._node.handover_policy.healthier_successor()
         if slot is not None:
             LOGGER.warning(
                 "%s; handing over to replica %s",
-                self._node.passing.burden,
+                self._node.handover_policy.health_problem,
                 self._node.replica.state.table.members[slot].name,
             )
             self._start(slot, HANDOVER_GRACE_S)
 
     async def close(self) -> None:
         """Cancel the handovers in progress."""
-        for going in list(self._going.values()):
-            going.cancel()
-            await asyncio.wait((going,))
+        for task in list(self._in_progress.values()):
+            task.cancel()
+            await asyncio.wait((task,))
 
     def _start(self, slot: int, grace_s: float) -> asyncio.Task[OperationStarted]:
         view = self._node.replica.state.view
-        going = self._going[view] = asyncio.create_task(self._hand_over(view, slot, grace_s))
-        going.add_done_callback(lambda _: self._going.pop(view))
-        return going
+        task = self._in_progress[view] = asyncio.create_task(self._hand_over(view, slot, grace_s))
+        task.add_done_callback(lambda _: self._in_progress.pop(view))
+        return task
 
     async def _hand_over(self, view: int, slot: int, grace_s: float) -> OperationStarted:
-        told: asyncio.Future[tuple[InterruptedStep, ...]] = (
+        reported: asyncio.Future[tuple[InterruptedStep, ...]] = (
             asyncio.get_running_loop().create_future()
         )
 
-        def tell(cut_off: tuple[InterruptedStep, ...]) -> None:
-            self._wake_node(partial(_take, told, cut_off))
+        def report(cut_off: tuple[InterruptedStep, ...]) -> None:
+            self._wake_node(partial(_take, reported, cut_off))
 
-        self._wake_engine(partial(self._on_asked, slot, grace_s, tell))
-        await asyncio.wait((told,), timeout=grace_s + HANDOVER_SETTLE_S)
+        self._wake_engine(partial(self._on_asked, slot, grace_s, report))
+        await asyncio.wait((reported,), timeout=grace_s + HANDOVER_SETTLE_S)
         if self._node.replica.state.view == view:
             self._node.hand_over(slot)
-        if told.done():
-            return OperationStarted(told.result())
+        if reported.done():
+            return OperationStarted(reported.result())
         return OperationStarted(
             note=(
                 "its application did not answer in time, so the steps that run there will run again"
@@ -100,12 +100,12 @@ class HandoverBridge:
 
 
 def _take(
-    told: asyncio.Future[tuple[InterruptedStep, ...]], cut_off: tuple[InterruptedStep, ...]
+    reported: asyncio.Future[tuple[InterruptedStep, ...]], cut_off: tuple[InterruptedStep, ...]
 ) -> None:
-    if not told.done():
-        told.set_result(cut_off)
+    if not reported.done():
+        reported.set_result(cut_off)
 
 
-def _nothing_runs(slot: int, grace_s: float, tell: Tell) -> None:
+def _nothing_runs(slot: int, grace_s: float, report: ReportInterrupted) -> None:
     """Report no interrupted steps, because no engine is attached yet."""
-    tell(())
+    report(())

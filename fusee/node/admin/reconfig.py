@@ -38,7 +38,7 @@ class PendingReconfigs:
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
-        self._wished: tuple[Member, ...] = ()
+        self._members: tuple[Member, ...] = ()
         self._level = 0
         self._waiting: list[Callable[[bool], object]] = []
 
@@ -47,17 +47,17 @@ class PendingReconfigs:
     ) -> None:
         """Request a member table and format level. `then` receives whether they were committed."""
         if self._replica.wish(members, level):
-            self._wished, self._level = members, level
+            self._members, self._level = members, level
             self._waiting.append(then)
         else:
             then(False)
 
-    def look(self) -> None:
+    def update(self) -> None:
         """Answer the waiters if the change was committed or abandoned."""
         state = self._replica.state
         if self._waiting and state.wish is None:
             table = state.table
-            self.end(is_done=table.members == self._wished and table.format_level >= self._level)
+            self.end(is_done=table.members == self._members and table.format_level >= self._level)
 
     def end(self, *, is_done: bool) -> None:
         """Answer all waiters."""
@@ -96,7 +96,7 @@ class ReconfigRequests:
                 RequestRefusalReason.BAD_TABLE,
                 f"{names}: this change does not give a valid member table",
             )
-        if not self._node.watched.is_leading:
+        if not self._node.tracker.is_leading:
             return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} is not the primary")
         wish = self._node.replica.state.wish
         if wish is not None and wish.members != members:
@@ -122,7 +122,7 @@ class ReconfigRequests:
                 " status"
             )
             return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
-        if not self._node.watched.is_leading:
+        if not self._node.tracker.is_leading:
             return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} is not the primary")
         if state.wish is not None and state.wish.members != table.members:
             return RequestRefusal(
@@ -144,11 +144,11 @@ class ReconfigRequests:
     ) -> Replaced | RequestRefusal:
         done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
-        def tell(is_done: bool) -> None:
+        def resolve(is_done: bool) -> None:
             if not done.done():  # The operator may have left.
                 done.set_result(is_done)
 
-        self._node.change(members, tell, level)
+        self._node.change(members, resolve, level)
         try:
             async with asyncio.timeout(within_s):
                 is_done = await done
@@ -166,14 +166,14 @@ class ReconfigRequests:
 
     def _missing(self) -> str:
         """Describe the learners that the group is still waiting for."""
-        names = {one.slot: f"{one.name} at {one.address}" for one in self._node.watched.coming}
-        told = [
+        names = {one.slot: f"{one.name} at {one.address}" for one in self._node.tracker.coming}
+        reasons = [
             f"{names[one.slot]} does not answer"
             if one.heard_ms is None or one.heard_ms > SILENT_MS
             else f"{names[one.slot]} is {one.lag:,} batches behind"
-            for one in self._node.watched.learners
+            for one in self._node.tracker.learners
         ]
-        return "; ".join(told) or "the group is still committing the change"
+        return "; ".join(reasons) or "the group is still committing the change"
 
     @property
     def _name(self) -> str:

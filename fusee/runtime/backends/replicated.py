@@ -111,7 +111,7 @@ async def assemble_member(
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
-            me, open_log, surroundings, wake, tls, shelf=store.shelf, history_file=history
+            me, open_log, surroundings, wake, tls, checkpoints=store.shelf, history_file=history
         )
         await open_node(thread, store, me, cluster)
         backend = take_seat(thread, space, clock, store, cluster.me)
@@ -155,7 +155,7 @@ def take_seat(
     """
     store.has_others = thread.has_others
     stored = store.open()
-    seat = ReplicatedCommitLog(thread, thread.news, clock)
+    seat = ReplicatedCommitLog(thread, thread.snapshot, clock)
     return ReplicatedBackend(seat, thread, space, store, stored, name, mark_bytes)
 
 
@@ -221,7 +221,7 @@ class ReplicatedBackend:
         self._space.listen(runtime.note_space)
         self.store.on_new = tick_soon
         run_after: Callable[..., None] = runtime.pump.run_after
-        self.thread.attach(partial(run_after, self.node.hear))
+        self.thread.attach(partial(run_after, self.node.on_snapshot))
 
     def link_to(self, stored: OpenedStore) -> StoreLink:
         """Return the callbacks that connect the feeder of a run store to the node."""

@@ -202,7 +202,7 @@ class LogMaintenanceService(Service):
         )
 
     def tick(self) -> None:
-        self._upkeep.look()
+        self._upkeep.tick()
 
     def close(self) -> None:
         self._upkeep.close()

@@ -3,10 +3,10 @@ DESCRIPTION = (
 )
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
-        yield from self._lay([frame, self._new_seal()], places)
+        yield from self._write_frames([frame, self._new_seal()], places)
 """
 INSTEAD = """\
-        yield from self._lay([frame], places)
+        yield from self._write_frames([frame], places)
 """
 LEVEL = "group"
 SCENARIO = "copies_do_not_hide_what_was_last"

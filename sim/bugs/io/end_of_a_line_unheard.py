@@ -3,11 +3,11 @@ DESCRIPTION = (
 )
 MODULE = "fusee.io.net.rpc"
 FRAGMENT = """\
-        line.has_ended = True
+        channel.has_ended = True
         self._up.ring()
 """
 INSTEAD = """\
-        line.has_ended = True
+        channel.has_ended = True
 """
 LEVEL = "cluster"
 SCENARIO = "waiters_hear_that_their_line_is_gone"

@@ -1,6 +1,6 @@
 DESCRIPTION = "The clock of a primary counts, whatever those of the others say (TM-2)."
 MODULE = "fusee.node.replicated_commit_log"
-FRAGMENT = "GroupClock(below, clock)"
+FRAGMENT = "GroupClock(node, clock)"
 INSTEAD = "clock"
 LEVEL = "cluster"
 SCENARIO = "one_clock_ends_no_sleep"

@@ -1,11 +1,11 @@
 DESCRIPTION = "Who has lost the lead may go on acting for T_quorum (GN-4)."
 MODULE = "fusee.node.group_node"
 FRAGMENT = """\
-        self.may_act = NOBODY_ACTS
-        self.passing.target = None
+        self.may_act = NO_RIGHT_TO_ACT
+        self.handover_policy.target = None
 """
 INSTEAD = """\
-        self.passing.target = None
+        self.handover_policy.target = None
 """
 LEVEL = "node"
 SCENARIO = "the_right_to_act_ends_with_the_reign"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A primary whose disk is full refuses starts, and keeps the lead (GN-10)."
 MODULE = "fusee.node.admin.handover"
-FRAGMENT = "        slot = self._node.passing.fitter()\n"
+FRAGMENT = "        slot = self._node.handover_policy.healthier_successor()\n"
 INSTEAD = "        slot = None\n"
 LEVEL = "cluster"
 SCENARIO = "who_has_room_leads"

@@ -1,6 +1,6 @@
 DESCRIPTION = "An operator is told that a replica is a member as soon as that is wished (M-11)."
 MODULE = "fusee.node.admin.reconfig"
-FRAGMENT = "        self._node.change(members, tell, level)\n"
-INSTEAD = "        self._node.change(members, tell, level)\n        tell(True)\n"
+FRAGMENT = "        self._node.change(members, resolve, level)\n"
+INSTEAD = "        self._node.change(members, resolve, level)\n        resolve(True)\n"
 LEVEL = "cluster"
 SCENARIO = "a_blank_replica_waits_for_its_operator"

@@ -15,7 +15,7 @@ def play(play: ClusterHarness) -> None:
         reign = primary.engine.life.assembly.seat.reign
         # Its heartbeats arrive, so that nobody leaves the view; the answers do not.
         play.group.network.change({(other, slot) for other in range(3) if other != slot})
-        while not primary.node.news.is_halted:
+        while not primary.node.snapshot.is_halted:
             await play.sleep(0.001)
         play.group.network.change(set())
         async with asyncio.timeout(0.03):  # Less than the engine's own looks are apart.

@@ -182,10 +182,10 @@ def test_an_engine_whose_files_are_removed_or_replaced_stops(tmp_path, change):
         async with Engine.open(path, workflows=shop.workflows(UncheckedService())) as engine:
             await engine.run(shop.chain, "before", 1)
             path.rename(tmp_path / "moved")  # To move them is no harm.
-            upkeep_of(engine)._look_again()
+            upkeep_of(engine)._recheck_space()
             await engine.run(shop.chain, "moved", 1)
             change(tmp_path / "moved")
-            upkeep_of(engine)._look_again()
+            upkeep_of(engine)._recheck_space()
             with pytest.raises(EngineStopped, match="was removed, or replaced, while an engine"):
                 await engine.run(shop.chain, "after", 1)
 
@@ -203,13 +203,13 @@ def test_starts_are_refused_before_the_disk_is_full_and_open_runs_finish():
             await engine.start(shop.book, "book", 1)
             run = await engine.start(shop.order, "anna", "anna")
             device.free = STORAGE_RESERVE_BYTES - 1
-            upkeep_of(engine)._look_at_space()
+            upkeep_of(engine)._check_space()
             with pytest.raises(StorageFull, match="192 MiB free"):
                 await engine.start(shop.chain, "chain", 1)
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
             device.free = STORAGE_RESERVE_BYTES
-            upkeep_of(engine)._look_at_space()
+            upkeep_of(engine)._check_space()
             await engine.run(shop.chain, "chain", 1)
 
     asyncio.run(main())

@@ -41,7 +41,7 @@ async def test_a_segment_that_is_made_ahead_waits_for_a_thread() -> None:
         log.log, loop, Environment(), wake_loop(loop), stopped.append, lambda is_low: None
     )
     with no_more_threads():
-        upkeep.look()
+        upkeep.tick()
         await spin()
         assert log.device.files() == files
 

@@ -58,7 +58,10 @@ async def test_nobody_gets_in_by_resuming_what_an_earlier_authority_allowed(tmp_
                 raise ConnectionResetError
             return connection.session
 
-    async with group(replica("b"), tls={"b": own}, desk=GivenDesk(None), hello_s=300) as (_, ports):
+    async with group(replica("b"), tls={"b": own}, handler=GivenDesk(None), hello_s=300) as (
+        _,
+        ports,
+    ):
         session = await asyncio.to_thread(say_hello, ports[1])
         rotate(tmp_path)
 
@@ -89,14 +92,14 @@ async def ask_across(change, path, days=0):
         return standing(0)
 
     desk = GivenDesk(answer)
-    async with group(replica("b"), tls={"b": own}, desk=desk, hello_s=300) as ((b,), ports):
+    async with group(replica("b"), tls={"b": own}, handler=desk, hello_s=300) as ((b,), ports):
         asking = asyncio.create_task(ask(f"127.0.0.1:{ports[1]}", GetStatus(), operator, 300))
         await until(lambda: bool(desk.asked))
         change(path)
-        own.look(time.time() + days * DAY_S)
+        own.tick(time.time() + days * DAY_S)
         assert own.reloads["ok"] == 1
-        b.peers.look()
-        b.peers.look()  # The next tick may come before the end is told.
+        b.peers.tick()
+        b.peers.tick()  # The next tick may come before the end is told.
         await spin()
         is_due.set()
         return await asking
@@ -120,7 +123,7 @@ async def test_an_operator_whom_the_new_files_would_let_in_gets_its_answer(tmp_p
 async def test_an_operator_whose_connection_breaks_behind_a_renewal_stops_nobody(tmp_path):
     own, operator = secured(tmp_path, "b"), secured(tmp_path, "bastion").calling
     desk = GivenDesk(None)
-    async with group(replica("b"), tls={"b": own}, desk=desk, hello_s=300) as ((b,), ports):
+    async with group(replica("b"), tls={"b": own}, handler=desk, hello_s=300) as ((b,), ports):
 
         def come() -> ssl.SSLSocket:
             visitor = operator.wrap_socket(socket.create_connection(("127.0.0.1", ports[1])))
@@ -130,7 +133,7 @@ async def test_an_operator_whose_connection_breaks_behind_a_renewal_stops_nobody
 
         with await asyncio.to_thread(come) as visitor:
             renew(tmp_path)
-            own.look(time.time())
+            own.tick(time.time())
             os.write(visitor.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))  # No key opens it.
 
-            await until(lambda: b.peers.look() or not b.peers._visits)
+            await until(lambda: b.peers.tick() or not b.peers._admin_connections)

@@ -367,7 +367,7 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
 @in_loop
 async def test_a_learner_asks_for_no_line_until_it_is_a_member():
     me, wake = replica("a", life=1), wake_loop(asyncio.get_running_loop())
-    async with group(me, lines=RpcTransport(me.group_id, wake, wake)) as ((a,), _):
+    async with group(me, rpc=RpcTransport(me.group_id, wake, wake)) as ((a,), _):
         a.peers.meet(MemberTable(1, members()), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == {Purpose.PROTOCOL}
 

@@ -32,7 +32,7 @@ class Replica:
         wake = wake_loop(asyncio.get_running_loop())
         self.lines = RpcTransport(me.group_id, wake, wake)
         lines = self.lines if has_calls else None
-        self.peers = Peers(me, self, Random(me.slot), tls, lines=lines)
+        self.peers = Peers(me, self, Random(me.slot), tls, rpc=lines)
         self.heard = []
         self.messages = []
         self.went = []
@@ -116,7 +116,7 @@ async def test_a_member_that_is_replaced_is_heard_to_its_end_before_its_successo
     async with listener() as (b, addresses), stranger(addresses) as old:
         said = [b"%d" % number for number in range(200)]
         old.write(b"".join(call_frame(GROUP, data) for data in said))
-        await until(lambda: len(b.lines._now[0].heard) == 200)
+        await until(lambda: len(b.lines._active[0].inbox) == 200)
         # Another directory in slot 0, by a table of which b has yet to learn (M-5).
         async with caller(addresses, replica("a", epoch=2, life=1, a=1)) as new:
             await until(lambda: new.lines.send(1, b"new"))
@@ -130,13 +130,13 @@ async def test_while_the_application_has_no_time_only_the_newest_connection_wait
     async with listener() as (b, addresses):
         async with stranger(addresses) as first:
             first.write(call_frame(GROUP, b"first"))
-            await until(lambda: len(b.lines._now[0].heard) == 1)
+            await until(lambda: len(b.lines._active[0].inbox) == 1)
         for _ in range(5):
             async with stranger(addresses) as one:
                 one.write(call_frame(GROUP, b"never heard"))
         async with stranger(addresses) as last:
             last.write(call_frame(GROUP, b"last"))
-            await until(lambda: len(b.lines._lines) == 1)
+            await until(lambda: len(b.lines._channels) == 1)
             b.listen()
             await until(lambda: (0, b"last") in b.heard)
             assert b.heard == [(0, b"first"), (0, ENDED), (0, b"last")]
@@ -210,12 +210,12 @@ def test_an_application_that_takes_nothing_makes_neither_side_keep_more_than_the
                 nonlocal sent
                 while a.lines.send(1, sent.to_bytes(4, "little") + bytes(PAYLOAD_BYTES_MAX)):
                     sent += 1
-                return b.lines._now[0].is_paused and a.lines._known[1].connection.is_full
+                return b.lines._active[0].is_paused and a.lines._known[1].connection.is_full
 
             await until(is_full)
-            here, there = a.lines._known[1], b.lines._now[0]
-            assert here.given_bytes - here.written_bytes <= PEER_QUEUE_BYTES_MAX
-            kept_bytes = there.heard_bytes - there.taken_bytes
+            here, there = a.lines._known[1], b.lines._active[0]
+            assert here.queued_bytes - here.written_bytes <= PEER_QUEUE_BYTES_MAX
+            kept_bytes = there.received_bytes - there.taken_bytes
             assert kept_bytes <= CALLS_HEARD_BYTES_MAX + PAYLOAD_BYTES_MAX + 1024
             b.listen()  # It has time again: nothing is lost.
             await until(lambda: len(b.heard) == sent)
@@ -264,13 +264,13 @@ def test_others_have_their_turn_between_the_pieces_of_large_calls():
         async with listener() as (b, addresses):
             b.listen()
             saying = asyncio.get_running_loop().run_in_executor(None, say, addresses[1])
-            await until(lambda: 0 in b.lines._now)
-            line = b.lines._now[0]
+            await until(lambda: 0 in b.lines._active)
+            line = b.lines._active[0]
             before_bytes = most_bytes = 0
             while len(b.heard) < count:
                 await asyncio.sleep(0)
-                most_bytes = max(most_bytes, line.heard_bytes - before_bytes)
-                before_bytes = line.heard_bytes
+                most_bytes = max(most_bytes, line.received_bytes - before_bytes)
+                before_bytes = line.received_bytes
             await saying
             return most_bytes
 

@@ -122,7 +122,7 @@ def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path,
     tls, now_s = Tls(files), time.time()
 
     for days in (0, 24, 26, 26.5, 27.1):
-        tls.look(now_s + days * DAY_S)
+        tls.tick(now_s + days * DAY_S)
     assert [record.message for record in caplog.records if "renew it" in record.message] == [
         record.message for record in caplog.records
     ]
@@ -130,9 +130,9 @@ def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path,
 
     renewed = Authority.at(tmp_path, "orders", days=90).issue(tmp_path / "renewed", "a")
     renewed.certificate.replace(files.certificate)
-    tls.look(now_s + 28 * DAY_S)  # Half of it: the old one is still in use.
+    tls.tick(now_s + 28 * DAY_S)  # Half of it: the old one is still in use.
     renewed.key.replace(files.key)
-    tls.look(now_s + 29 * DAY_S)
+    tls.tick(now_s + 29 * DAY_S)
 
     assert tls.expires_at_s > now_s + 89 * DAY_S
     assert tls.reloads == {"rejected": 1, "ok": 1}
@@ -143,10 +143,10 @@ def test_a_clock_that_was_years_ahead_for_a_moment_silences_no_warning(tmp_path,
     Authority("orders").write(tmp_path)
     tls, now_s = Tls(Authority.at(tmp_path, "orders", days=30).issue(tmp_path, "a")), time.time()
 
-    tls.look(now_s + 3650 * DAY_S)
-    tls.look(now_s)
+    tls.tick(now_s + 3650 * DAY_S)
+    tls.tick(now_s)
     caplog.clear()
-    tls.look(now_s + 26 * DAY_S)
+    tls.tick(now_s + 26 * DAY_S)
 
     assert "renew it" in caplog.text
 
@@ -201,12 +201,12 @@ async def _renew(loop, path, who) -> None:
         shutil.copy(renewed.key, path / f"{who}.key")
         renewing, other = (a, b) if who == "a" else (b, a)
         own[who].refresh()
-        renewing.peers.look()
+        renewing.peers.tick()
         await asyncio.sleep(0)
         loop.ahead_s += LATER_S if who == "b" else 0  # The other might renew, too.
 
         def shown() -> float:
-            renewing.peers.look()
+            renewing.peers.tick()
             up = other.peers._up.get(renewing.peers.me.slot)
             assert up is not None
             return ssl.cert_time_to_seconds(up.tls.getpeercert()["notAfter"])
@@ -232,7 +232,7 @@ async def test_whom_the_authority_does_not_know_any_more_is_hung_up_on(tmp_path_
         own["a"].refresh()
 
         def look() -> bool:
-            a.peers.look()
+            a.peers.tick()
             return not a.peers.connected
 
         await until(look)

@@ -149,7 +149,7 @@ async def test_what_the_engine_cut_off_is_told_to_all_who_asked():
         for name in ("anna", "ben"):
             question = HandOver(GROUP, view, (old.slot + 1) % 3, 60_000, by=name)
             answers.append(asyncio.ensure_future(said(old, question)))
-            await until(lambda name=name: old.thread.node.watched.asked_by == name)
+            await until(lambda name=name: old.thread.node.tracker.asked_by == name)
         await until(lambda: bool(asked))
         asked[0](cut_off)
 
