@@ -39,7 +39,7 @@ class RamLog:
     def measure(self, measurements: object) -> None:
         """It lies in memory: there are no writes to measure."""
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """It lies in memory: there is nothing to see to."""
 
     def close(self) -> bool:
