@@ -4,24 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped, FuseeError, Overloaded
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, PAYLOAD_BYTES_MAX
 from fusee.base.logging import logger
-from fusee.engine.outcome_transfer import accept, outcome_of, pending_attempts
+from fusee.engine.outcome_transfer import accept, forward_late_results
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from fusee.engine.core import Core
-    from fusee.engine.outcome_transfer import AttemptResult
     from fusee.engine.roles import Roles
-    from fusee.engine.run_state import RunState
     from fusee.executor.attempt import Attempt
-    from fusee.wire.calls import StepAttempt, StepOutcome
+    from fusee.wire.calls import StepOutcome
 
 LOGGER = logger("fusee")
 OVERLOADED_PAUSE_S = 1.0
@@ -63,21 +60,13 @@ class OutcomeForwarder:
         `running` are the attempts whose outcomes were wanted and whose functions have not ended.
         """
         self._has_warned = False
-        by_run: dict[RunState, list[Attempt]] = {}
-        for attempt in running:
-            by_run.setdefault(attempt.run, []).append(attempt)
-        for run, attempts in by_run.items():
-            pending = pending_attempts(run, [attempt.op.position for attempt in attempts])
-            for attempt in attempts:
-                step = pending.get(attempt.op.position)
-                if step is not None and step.attempt == attempt.attempt:
-                    attempt.forward = partial(self._ended_late, step)
+        forward_late_results((attempt.task for attempt in running), self._ended_late)
         for outcome in ended:
             self._enqueue(outcome)
         self.deliver()
 
-    def _ended_late(self, step: StepAttempt, result: AttemptResult) -> None:
-        self._enqueue(outcome_of(step, result))
+    def _ended_late(self, outcome: StepOutcome) -> None:
+        self._enqueue(outcome)
         self.deliver()
 
     def deliver(self) -> None:

@@ -11,7 +11,7 @@ It drives nothing by itself: the owner calls `turns.run_turns`, `firing.fire_tim
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
     from fusee.engine.program import PendingOp, Program, RandomSource
+    from fusee.engine.step_task import StepExecutor
     from fusee.engine.turn_split import Messages
     from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
@@ -45,22 +46,6 @@ def _say_nothing(lines: list[tuple[int, str]]) -> None:
 
 def _note_nothing(failure: tuple[str, str]) -> None:
     """Nobody looks for failures that are heard of by nobody."""
-
-
-class Steps(Protocol):
-    """Runs step functions. Every start ends in one call of `Core.step_done` or `step_failed`."""
-
-    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
-        """Start one attempt; return its token, by which late results are told apart."""
-        ...
-
-    def cancel(self, token: object) -> None:
-        """Ask the function of an attempt to stop; its outcome still comes."""
-        ...
-
-    def cut_off(self) -> None:
-        """Ask all functions to stop, and forget those that have not begun. Others may follow."""
-        ...
 
 
 class Core:
@@ -99,7 +84,7 @@ class Core:
         log: CommitLog,
         *,
         table: RunTable,
-        steps: Steps,
+        steps: StepExecutor,
         load_program: Callable[[RunState, Machine], Program | Held],
         wake: Callable[[], None],
         random: RandomSource,

@@ -101,9 +101,9 @@ class Meter:
         self.step_samples_left -= 1
         return self._monotonic_ns()
 
-    def end_step_sample(self, run: RunState, began_ns: int) -> None:
+    def end_step_sample(self, workflow: str, began_ns: int) -> None:
         """A step function that was timed has returned, raised or timed out."""
-        counters = self.measurements.of_workflow(run.facts().workflow)
+        counters = self.measurements.of_workflow(workflow)
         counters.step_duration.observe((self._monotonic_ns() - began_ns) / 1e9)
 
     # ------------------------------------------------------------ counting

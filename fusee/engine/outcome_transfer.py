@@ -11,6 +11,7 @@ decisions; `fusee.client.outcome_forwarder` moves the outcomes between the repli
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import hash128
@@ -18,9 +19,9 @@ from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
 from fusee.engine.inbox import has_arrived, record_unseen
 from fusee.engine.lifecycle import reload
-from fusee.engine.ops.step import step_failed
+from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import RunState
+from fusee.engine.run_state import AttemptState, RunState
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import DELETES, decode_group, decode_records
@@ -28,10 +29,11 @@ from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome, Schedu
 from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from fusee.engine.commit_log import AtomicGroup
     from fusee.engine.core import Core
+    from fusee.engine.step_task import StepTask
 
 AttemptResult = OpResult | Completed | AttemptFailed
 """How an attempt ended, after the retry policy: the outcome of its step, or a retry."""
@@ -139,6 +141,24 @@ def transferable(uncommitted: Uncommitted) -> list[StepOutcome]:
     return outcomes
 
 
+def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome], None]) -> None:
+    """Pass the results of functions that still run to `send`. Call it after `transferable`."""
+
+    def forward(step: StepAttempt, result: AttemptResult) -> None:
+        send(outcome_of(step, result))
+
+    by_run: dict[RunState, list[AttemptState]] = defaultdict(list)
+    for task in tasks:
+        assert type(task) is AttemptState
+        by_run[task.run].append(task)
+    for run, attempts in by_run.items():
+        pending = pending_attempts(run, [attempt.position for attempt in attempts])
+        for attempt in attempts:
+            step = pending.get(attempt.position)
+            if step is not None and step.attempt == attempt.attempt:
+                attempt.forward = partial(forward, step)
+
+
 # ---------------------------------------------------------------- the successor
 
 
@@ -192,9 +212,8 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
         due_us = min(now_us + outcome.retry.delay_us, LATEST_US)
         first_us = now_us - outcome.retry.elapsed_us
         failed = AttemptFailed(position, attempt, now_us, outcome.payload, due_us, first_us)
-        run.in_flight[position] = outcome
-        step_failed(core, run, outcome, failed)
+        schedule_retry(core, run, failed)
     if own_copy is not None:
-        core.steps.cancel(own_copy)
+        cancel_attempt(core, own_copy)
     if run.held is None:
         core.queue(run)

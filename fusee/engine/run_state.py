@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.ids import Ordinal, ShardId, Ticket
+from fusee.engine.step_task import StepTask
 from fusee.engine.timers import TimerKey
 from fusee.record.group import (
     decode_journal,
@@ -165,6 +166,16 @@ class Signals(msgspec.Struct, eq=False):
         return None
 
 
+class AttemptState(StepTask, eq=False, kw_only=True):
+    """The engine's state of one attempt. An executor sees only the `StepTask` part."""
+
+    run: RunState
+    first_started_us: int
+    """When the step's first attempt started; 0 if this is the first attempt."""
+    forward: Callable[[OpResult | AttemptFailed], None] | None = None
+    """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
+
+
 class RunState:
     """One run in memory. `groups` are its encoded records, one item a turn."""
 
@@ -225,7 +236,8 @@ class RunState:
         self.finishing = False
         self.inbox: deque[OpResult | str] = deque()
         self.signals: Signals | None = None
-        self.in_flight: dict[int, object] = {}
+        self.in_flight: dict[int, AttemptState] = {}
+        """By position, the attempt whose result counts. Results of other attempts are dropped."""
         self.interrupted: set[tuple[int, int]] | None = None
         """Position and number of the attempts that were asked to stop in this reign (LD-6)."""
         self.attempts: dict[int, AttemptFailed] = {}

@@ -19,6 +19,7 @@ from fusee.engine.inbox import lift
 from fusee.engine.lifecycle import hold, hold_for, unload
 from fusee.engine.ops import HANDLERS, continue_as_new
 from fusee.engine.ops.message import append_with_messages
+from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Held, RunState, Signals, records_of
@@ -313,8 +314,8 @@ def closed(core: Core, run: RunState) -> None:
     assert run.closed_status is not None, "the table knows of the end first"
     unload(core, run)
     cut_off, run.in_flight = run.in_flight, {}
-    for token in cut_off.values():
-        core.steps.cancel(token)  # Whatever outcome it still reports is nobody's now.
+    for attempt in cut_off.values():
+        cancel_attempt(core, attempt)  # It is no longer in flight, so its result is dropped.
     waiting, run.queries = run.queries, []
     for name, payload, reply in waiting:
         query(core, run.workflow_id, run.ordinal, name, payload, reply)

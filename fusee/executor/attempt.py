@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
+from fusee.base.errors import EngineStopped
+from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
+from fusee.engine.ops.step import is_lost
 from fusee.sdk.current import StepContext
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Iterable
 
-    from fusee.engine.program import OpResult
-    from fusee.engine.run_state import RunState
-    from fusee.record.kinds import AttemptFailed
-    from fusee.sdk.op import StepOp
+    from fusee.engine.step_task import StepTask
+    from fusee.sdk.step import StepSpec
 
 
 LOGGER = logger("fusee")
@@ -43,62 +44,76 @@ class ObservedStep(StepContext):
 
 
 class Attempt(ObservedStep):
-    """One call of a step function; the token by which its result is known."""
+    """The executor's state of one `StepTask`, and what `current_step()` returns to its function."""
 
-    cancel_requested = False
+    is_partial = False
+    """See `StepResult.is_partial`."""
+    started_us = 0
+    """The group time at which the function started."""
     timed_since_ns: int | None = None
     """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
-    forward: Callable[[OpResult | AttemptFailed], None] | None = None
-    """Set when the primary is deposed while the function runs: takes its result instead (LD-6)."""
     timer: asyncio.TimerHandle | None = None
-    task: asyncio.Task[None] | None = None
+    """Fires at the attempt's timeout."""
+    asyncio_task: asyncio.Task[None] | None = None
+    """Set once an async function has suspended."""
 
-    def __init__(self, run: RunState, op: StepOp[Any], number: int, first_us: int) -> None:
-        self.run = run
-        self.op = op
-        self.attempt = number
-        self.first_us = first_us
+    def __init__(self, task: StepTask) -> None:
+        self.task = task
+        self.spec: StepSpec = task.call.spec
+        self.attempt = task.attempt
 
     @property
     def key(self) -> str:
-        """Idempotency key "id/ordinal/position"."""
-        run = self.run
-        return f"{run.workflow_id}/{run.ordinal}/{self.op.position}"
+        """The idempotency key, "id/ordinal/position"."""
+        return self.task.key
 
     @property
     def is_lost(self) -> bool:
-        """Whether nobody wants its outcome: it timed out, or its run or the lead is gone."""
-        return self.run.in_flight.get(self.op.position) is not self
+        """Whether the engine no longer wants the result of this attempt."""
+        return is_lost(self.task)
 
     def request_stop(self) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""
         self.is_stop_requested = True
-        if not self.is_lost:
-            if self.run.interrupted is None:
-                self.run.interrupted = set()
-            self.run.interrupted.add((self.op.position, self.attempt))
-        if self.task is not None:
+        if self.asyncio_task is not None:
             self.saw_stop = True
-            self.task.cancel()
+            self.asyncio_task.cancel()
 
     def call(self, function: Callable[..., Any]) -> Any:
         """Call the step's function.
 
-        What it does to its arguments no other attempt sees, nor one that goes on although it has
-        timed out: a key stands for one input (ST-2).
+        A step that may be retried gets a copy of its arguments. Every attempt then sees the same
+        input, even if an earlier one changed it or still runs after its timeout (ST-2).
         """
-        op = self.op
-        args, kwargs = op.args, op.kwargs
-        if op.given is not None:
+        call = self.task.call
+        args, kwargs = call.args, call.kwargs
+        if call.given is not None:
             LOGGER.warning(
                 "step '%s' of run %s gets the arguments that were recorded, not those that its "
                 "code gives now: a key stands for one input",
-                op.name,
-                self.run.key,
+                self.task.name,
+                self.task.run_key,
             )
-        if op.retry is not None:
-            args, kwargs = op.spec.signature.copy_call(args, kwargs)
+        if call.retry is not None:
+            args, kwargs = self.spec.signature.copy_call(args, kwargs)
         return function(*args, **kwargs)
+
+
+def is_caused_by_shutdown(error: BaseException | None) -> bool:
+    """Whether a function failed since its coroutine was thrown away, or the engine takes no calls.
+
+    Where the engine closes, that is no outcome of the step (DR-3).
+    """
+    for _ in range(ERROR_CHAIN_MAX):
+        if isinstance(error, GeneratorExit | EngineStopped):
+            return True
+        if isinstance(error, BaseExceptionGroup):
+            members: tuple[BaseException, ...] = cast("Any", error).exceptions
+            return any(map(is_caused_by_shutdown, members))
+        if error is None:
+            break
+        error = error.__cause__ or error.__context__
+    return False
 
 
 def tell_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
@@ -106,6 +121,6 @@ def tell_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
     wanted = [attempt for attempt in attempts if not attempt.is_lost]
     for attempt in wanted:
         LOGGER.warning(
-            "step '%s' of run %s was cut off by %s", attempt.op.name, attempt.run.key, how
+            "step '%s' of run %s was cut off by %s", attempt.task.name, attempt.task.run_key, how
         )
     return wanted

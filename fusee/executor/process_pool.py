@@ -250,7 +250,7 @@ class ProcessPool:
         attempt.saw_stop = attempt.is_stop_requested
         if attempt.is_stop_requested and (not job.is_called or (job.was_killed and reply is None)):
             error = StepCancelled(
-                f"step '{attempt.op.name}' was cancelled before it ran to its end"
+                f"step '{attempt.task.name}' was cancelled before it ran to its end"
             )
         elif reply is not None:
             attempt.saw_stop = reply.saw_stop
@@ -260,7 +260,7 @@ class ProcessPool:
     # ------------------------------------------------------------ in the threads
 
     def _load(self, job: _Job) -> WorkerReply:
-        load = job.attempt.call(partial(_load_request, job.attempt.op.spec.fn))
+        load = job.attempt.call(partial(_load_request, job.attempt.spec.fn))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
                 return job.worker.request(load)

@@ -31,14 +31,12 @@ from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.commit_log import CommitLog, Pressure
-from fusee.engine.ops.step import step_done, step_failed, step_lost
-from fusee.engine.program import OpResult
-from fusee.executor.attempt import Attempt, MayNotAct
+from fusee.engine.ops.step import finish_attempt
+from fusee.engine.step_task import AttemptStatus, StepResult
+from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import EagerTask, enter, leave
 from fusee.executor.lag_admission import LagAdmission
-from fusee.executor.retry import comes_of_the_end, failed_attempt, failure
 from fusee.record.codec.payload import large_payload
-from fusee.record.kinds import AttemptFailed, Outcome
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
@@ -46,18 +44,17 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.meter import Meter
-    from fusee.engine.program import PendingOp
-    from fusee.engine.run_state import RunState
+    from fusee.engine.step_task import StepTask
     from fusee.executor.lag_admission import MeasureLag
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
 
 LOGGER = logger("fusee")
-_STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
+_STOP_STEPS, _RETURNED = Pressure.STOP_STEPS, AttemptStatus.RETURNED
 
 
 class StepRunner:
-    """Implements `engine.program.Steps` on the application's event loop."""
+    """Implements `engine.step_task.StepExecutor` on the application's event loop."""
 
     def __init__(
         self,
@@ -92,7 +89,7 @@ class StepRunner:
         """Made for the first step that needs it."""
         self._processes_max = process_steps
         self._clock = surroundings.clock
-        self._attempts: dict[Attempt, None] = {}  # In the order in which they began.
+        self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
         """A live view of the attempts whose function has started and not ended."""
         self._async_running = 0
@@ -116,40 +113,42 @@ class StepRunner:
     @property
     def running(self) -> list[Attempt]:
         """Attempts whose function has started and not ended."""
-        return list(self._attempts)
+        return list(self._attempts.values())
 
-    # ------------------------------------------------------------ Steps
+    # ------------------------------------------------------------ StepExecutor
 
-    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> None:
-        """Start one attempt as soon as there is room."""
-        step: Any = op  # A `StepOp`; `cast` would cost a call.
-        token = Attempt(run, step, attempt, first_started_us)
-        run.in_flight[op.position] = token
-        if token.op.spec.is_async:
+    def start(self, task: StepTask) -> None:
+        """Run an attempt as soon as there is room."""
+        attempt = Attempt(task)
+        if attempt.spec.is_async:
             if (
                 self._waiting_async
                 or self._async_running >= self._async_max
                 or self._log.pressure is _STOP_STEPS
             ):
-                self._waiting_async.append(token)
+                self._waiting_async.append(attempt)
             else:
-                self._begin_async(token)
+                self._begin_async(attempt)
         else:
-            waiting = self._queue_of(token)
-            if waiting or not self._admit(token):
-                waiting.append(token)
+            waiting = self._queue_of(attempt)
+            if waiting or not self._admit(attempt):
+                waiting.append(attempt)
             else:
-                self._begin(token)
+                self._begin(attempt)
 
-    def cancel(self, token: object) -> None:
-        """Ask the function of an attempt to stop; its outcome still comes."""
-        assert isinstance(token, Attempt), token
-        token.cancel_requested = True
-        self._request_stop(token, kills=True)
-        waiting = self._queue_of(token)
-        if token not in self._attempts and token in waiting:
-            waiting.remove(token)
-            self._fail(token, StepCancelled(f"step '{token.op.name}' was cancelled before it ran"))
+    def cancel(self, task: StepTask) -> None:
+        """Ask the function of an attempt to stop. Its result is still reported."""
+        if task in self._attempts:
+            self._request_stop(self._attempts[task], kills=True)
+            return
+        for waiting in self._queues:
+            for attempt in waiting:
+                if attempt.task is task:
+                    waiting.remove(attempt)
+                    attempt.request_stop()
+                    error = StepCancelled(f"step '{task.name}' was cancelled before it ran")
+                    self._fail(attempt, error)
+                    return
 
     def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
         """Ask a function to stop. With `kills`, a worker process that does not is killed."""
@@ -178,7 +177,7 @@ class StepRunner:
         """Ask every function to stop. Only one that ends without having noticed still counts."""
         for waiting in self._queues:
             waiting.clear()
-        for attempt in list(self._attempts):
+        for attempt in list(self._attempts.values()):
             self._request_stop(attempt, kills=False)
 
     def close(self) -> None:
@@ -197,7 +196,7 @@ class StepRunner:
 
     def _left(self, attempt: Attempt) -> None:
         """The function of an attempt has ended."""
-        self._attempts.pop(attempt, None)
+        self._attempts.pop(attempt.task, None)
         if attempt.timer is not None:
             attempt.timer.cancel()
         if self._waiting_async or self._waiting_sync or self._waiting_process:
@@ -210,7 +209,7 @@ class StepRunner:
 
     def _queue_of(self, attempt: Attempt) -> deque[Attempt]:
         """Return where an attempt waits. That also tells how its function is run."""
-        spec = attempt.op.spec
+        spec = attempt.spec
         if spec.is_async:
             return self._waiting_async
         if spec.in_process and self._processes_max != 0:
@@ -232,7 +231,7 @@ class StepRunner:
             return True
         # A thread whose outcome is not wanted may hang for ever; it must not hold up all others.
         is_alone = all(other.is_lost for other in self._in_threads)
-        return self._admission.admit(attempt.op.spec.name, is_alone=is_alone)
+        return self._admission.admit(attempt.spec.name, is_alone=is_alone)
 
     def _may_act(self) -> bool:
         return self._monotonic_ns() < self._log.may_act_until_ns
@@ -242,12 +241,13 @@ class StepRunner:
         if queue is self._waiting_async:
             self._begin_async(attempt)
             return
-        if not attempt.first_us:
-            attempt.first_us = self._log.recent_us
-        self._attempts[attempt] = None
+        attempt.started_us = self._log.recent_us
+        self._attempts[attempt.task] = attempt
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
-        on_start = functools.partial(self._begin_timeout, attempt) if attempt.op.timeout_s else None
+        on_start = (
+            functools.partial(self._begin_timeout, attempt) if attempt.task.timeout_s else None
+        )
         if queue is self._waiting_sync:
             self._begin_thread(attempt, on_start)
         else:
@@ -255,13 +255,12 @@ class StepRunner:
 
     def _begin_async(self, attempt: Attempt) -> None:
         """Run an async function up to its first wait; often that is its end."""
-        op = attempt.op
-        if not attempt.first_us:
-            attempt.first_us = self._log.recent_us
+        task = attempt.task
+        attempt.started_us = self._log.recent_us
         # A copy: what an attempt sets must not reach the next one, nor tie the operation to it.
-        loop, shell, variables = self._loop, self._shell, op.variables.copy()
+        loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
         variables.run(self.prepare_context, attempt)
-        if op.timeout_s is not None:
+        if task.timeout_s is not None:
             self._begin_timeout(attempt)
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
@@ -270,7 +269,7 @@ class StepRunner:
             # Asked in this frame: nothing may come between the proof and the call.
             if self._monotonic_ns() >= self._log.may_act_until_ns:
                 raise MayNotAct
-            coroutine = attempt.call(self._function_of(op.spec))
+            coroutine = attempt.call(self._function_of(attempt.spec))
             awaited = variables.run(coroutine.send, None)
         except StopIteration as done:
             leave(loop, shell.task)
@@ -294,8 +293,10 @@ class StepRunner:
         """The function waits for something: from here on it is a task."""
         shell, self._shell = self._shell, EagerTask(self._loop)
         self._async_running += 1
-        self._attempts[attempt] = None
-        attempt.task = shell.task
+        self._attempts[attempt.task] = attempt
+        attempt.asyncio_task = shell.task
+        # `cancel` cannot find an attempt before it suspends, and the function may end its own run.
+        attempt.is_stop_requested = attempt.task.cancel_requested
         shell.carry(coroutine, awaited, variables, functools.partial(self._async_done, attempt))
 
     def _async_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
@@ -309,7 +310,7 @@ class StepRunner:
 
     def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         self._in_threads.add(attempt)
-        variables = attempt.op.variables.copy()
+        variables = attempt.task.call.variables.copy()
         variables.run(self.prepare_context, attempt)
         self._threads.submit(
             functools.partial(self._call, attempt),
@@ -325,7 +326,7 @@ class StepRunner:
 
             self._processes = ProcessPool(self._loop, self._processes_max, self._may_call)
         # The worker gets no context variables, but this call also starts the attempt's span.
-        attempt.op.variables.copy().run(self.prepare_context, attempt)
+        attempt.task.call.variables.copy().run(self.prepare_context, attempt)
         self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
 
     def _may_call(self, attempt: Attempt) -> bool:
@@ -336,18 +337,16 @@ class StepRunner:
         """Call a sync function; in its thread."""
         if not self._may_call(attempt):
             raise MayNotAct
-        return attempt.call(self._function_of(attempt.op.spec))
+        return attempt.call(self._function_of(attempt.spec))
 
     def _wait_to_act(self, attempt: Attempt) -> None:
         """The right to act ended before the call: the attempt is the first to wait (E-2)."""
         if attempt.is_lost:
             return
-        if attempt.attempt == 1:
-            attempt.first_us = 0  # It has not started; its time begins when it does.
         self._queue_of(attempt).appendleft(attempt)
 
     def _begin_timeout(self, attempt: Attempt) -> None:
-        timeout_s = attempt.op.timeout_s
+        timeout_s = attempt.task.timeout_s
         assert timeout_s is not None
         attempt.deadline = self._loop.time() + timeout_s
         attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
@@ -359,7 +358,7 @@ class StepRunner:
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._in_threads.discard(attempt)
         if self._admission is not None:
-            self._admission.ended(attempt.op.spec.name, others_wait=bool(self._waiting_sync))
+            self._admission.ended(attempt.spec.name, others_wait=bool(self._waiting_sync))
         if error is None and inspect.isawaitable(value):
             if attempt.is_lost or self.closing:
                 # It timed out, or closing cut it off: the rest of it does not begin.
@@ -369,8 +368,10 @@ class StepRunner:
                 self._left(attempt)
                 return
             self._async_running += 1
-            attempt.task = asyncio.Task(
-                self._await(attempt, value), loop=self._loop, context=attempt.op.variables.copy()
+            attempt.asyncio_task = asyncio.Task(
+                self._await(attempt, value),
+                loop=self._loop,
+                context=attempt.task.call.variables.copy(),
             )
             return
         self._sync_done(attempt, value, error)
@@ -402,48 +403,47 @@ class StepRunner:
         It is one only if the run's own code asked. After a deposition, a handover or a close the
         function runs again, so that a partial value never becomes the result (DR-3, LD-6).
         """
-        attempt.forward = None
-        if attempt.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
+        attempt.is_partial = True
+        if attempt.task.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
             return False
-        step_lost(attempt.run, attempt, attempt.op.position)
+        self._abandon(attempt)
         return True
 
     def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
         assert self.meter is not None
         attempt.timed_since_ns = None  # A function that has timed out may still return.
-        self.meter.end_step_sample(attempt.run, began_ns)
+        self.meter.end_step_sample(attempt.task.started.workflow, began_ns)
 
     def _returned(self, attempt: Attempt, value: Any) -> None:
         if attempt.timed_since_ns is not None:
             self._end_sample(attempt, attempt.timed_since_ns)
-        op = attempt.op
-        assert op.codec is not None, "a step knows how its result is written"
-        level = op.owner.format_level
+        task, codec = attempt.task, attempt.spec.result
+        level = task.started.format_level
         try:
             if level < NEWEST_LEVEL:
-                payload, value = call_at_level(level, op.codec.roundtrip, value)
+                payload, value = call_at_level(level, codec.roundtrip, value)
             else:
-                payload, value = op.codec.roundtrip(value)
+                payload, value = codec.roundtrip(value)
         except (EncodeError, PayloadTooLarge, MemoryError) as error:
             add_note(
                 error,
-                f"step '{op.name}' ran and its effects happened; only its result could not be "
+                f"step '{task.name}' ran and its effects happened; only its result could not be "
                 "recorded, so it is not run again",
             )
-            self._finish(attempt, error)
+            self._fail(attempt, error, AttemptStatus.FAILED_FINALLY)
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
-            LOGGER.warning("%s", large_payload(f"the result of step '{op.name}'", len(payload)))
-        self._done(attempt, OpResult(op.position, _VALUE, payload, value, attempt.attempt))
+            LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
+        result = StepResult(
+            _RETURNED, attempt.is_stop_requested, attempt.is_partial, payload, value
+        )
+        self._report(attempt, result)
 
-    def _done(self, attempt: Attempt, arrival: OpResult) -> None:
+    def _report(self, attempt: Attempt, result: StepResult) -> None:
         try:
-            if attempt.forward is None:
-                step_done(self._core, attempt.run, attempt, arrival)
-            else:
-                attempt.forward(arrival)
+            finish_attempt(self._core, attempt.task, result)
         except BaseException as error:
-            # Nobody awaits this task: without a word the run would wait for ever.
+            # Nothing awaits this task, so the run would hang unless the engine is stopped.
             self._on_bug(error)
             raise
 
@@ -454,72 +454,56 @@ class StepRunner:
             self._wait_to_act(attempt)
         elif isinstance(error, KeyboardInterrupt | SystemExit):
             # The process is being taken down: not an outcome.
-            step_lost(attempt.run, attempt, attempt.op.position)
+            self._abandon(attempt)
             self._on_interrupt(error)
             raise error  # Out of the application's loop, from wherever the step ran.
-        elif comes_of_the_end(error) and (self._core.closing or not self._loop.is_running()):
-            step_lost(attempt.run, attempt, attempt.op.position)
+        elif is_caused_by_shutdown(error) and (self._core.closing or not self._loop.is_running()):
+            self._abandon(attempt)
         else:
             self._fail(attempt, error)
 
     def _cancelled(self, attempt: Attempt) -> None:
         """A function ended by CancelledError: asked by the code, by the host, or by itself."""
-        name = attempt.op.name
-        attempt.forward = None
-        if attempt.cancel_requested:
-            self._finish(attempt, StepCancelled(f"step '{name}' was cancelled while it ran"))
-        elif self.closing or (attempt.task is not None and attempt.task.cancelling() > 0):
-            step_lost(attempt.run, attempt, attempt.op.position)
+        name = attempt.task.name
+        attempt.is_partial = True
+        if attempt.task.cancel_requested:
+            error = StepCancelled(f"step '{name}' was cancelled while it ran")
+            self._fail(attempt, error, AttemptStatus.FAILED_FINALLY)
+        elif self.closing or (
+            attempt.asyncio_task is not None and attempt.asyncio_task.cancelling() > 0
+        ):
+            self._abandon(attempt)
         else:
             text = f"step '{name}' raised CancelledError though nobody cancelled it"
             self._fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _timed_out(self, attempt: Attempt) -> None:
         """The attempt failed; whatever its function still brings is late."""
-        attempt.forward = None
-        if not attempt.is_lost or attempt.task is None:  # A lost task was cancelled already.
+        attempt.is_partial = True
+        if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
             self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
-        timeout_s = attempt.op.timeout_s
+        timeout_s = attempt.task.timeout_s
         error = StepTimeout(
-            f"step '{attempt.op.name}' ran longer than its timeout of {timeout_s:g} s"
+            f"step '{attempt.task.name}' ran longer than its timeout of {timeout_s:g} s"
         )
         self._fail(attempt, error)
 
-    def _fail(self, attempt: Attempt, error: BaseException) -> None:
-        """An attempt failed: another one, or the step's outcome."""
-        if attempt.timed_since_ns is not None:
+    def _fail(
+        self, attempt: Attempt, error: BaseException, status: AttemptStatus = AttemptStatus.FAILED
+    ) -> None:
+        if attempt.timed_since_ns is not None and status is AttemptStatus.FAILED:
             self._end_sample(attempt, attempt.timed_since_ns)
-        # The successor may not know of a cancellation: its record can be undecided.
-        if attempt.cancel_requested and attempt.forward is None:
-            self._finish(attempt, error)
-            return
-        op, now_us = attempt.op, self._core.log.now_us()
-        follows = call_at_level(
-            op.owner.format_level,
-            failed_attempt,
-            op,
-            attempt.attempt,
-            attempt.first_us,
-            error,
-            now_us,
-            self._random,
+        result = StepResult(
+            status,
+            attempt.is_stop_requested,
+            attempt.is_partial,
+            error=error,
+            started_us=attempt.started_us,
         )
-        if isinstance(follows, AttemptFailed):
-            try:
-                if attempt.forward is None:
-                    step_failed(self._core, attempt.run, attempt, follows)
-                else:
-                    attempt.forward(follows)
-            except BaseException as bug:
-                self._on_bug(bug)
-                raise
-        else:
-            self._done(attempt, follows)
+        self._report(attempt, result)
 
-    def _finish(self, attempt: Attempt, error: BaseException) -> None:
-        """The step's outcome is this failure."""
-        op = attempt.op
-        arrival = call_at_level(op.owner.format_level, failure, op.position, attempt.attempt, error)
-        self._done(attempt, arrival)
+    def _abandon(self, attempt: Attempt) -> None:
+        result = StepResult(AttemptStatus.ABANDONED, attempt.is_stop_requested, attempt.is_partial)
+        self._report(attempt, result)

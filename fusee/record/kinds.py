@@ -18,7 +18,6 @@ from __future__ import annotations
 import uuid
 from enum import IntEnum
 from functools import reduce
-from operator import or_
 from typing import ClassVar, NamedTuple, get_args
 
 import msgspec
@@ -271,7 +270,7 @@ Besides `position`, `op`, `name` and `at_us`, each class declares `marks` (for i
 `size_bytes` (counted against the journal's limit) and `text()` (for `JournalEntry.outcome`).
 """
 
-IMMEDIATE_MARKS: int = reduce(or_, (kind.marks for kind in get_args(Immediate)))
+IMMEDIATE_MARKS: int = reduce(int.__or__, [kind.marks for kind in get_args(Immediate)])
 """The marks that announce a record anywhere in a group."""
 
 AnyRecord = (

@@ -2,6 +2,7 @@
 
 delay n = min(max, initial * factor ** (n - 1)) * (1 ± jitter). The jitter is drawn once and
 journaled with the due time, so a crash neither shortens nor restarts a delay.
+`fusee.engine.retry` applies the policy.
 """
 
 from __future__ import annotations
@@ -9,30 +10,11 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from datetime import timedelta
-from random import Random
 from typing import Any, cast
 
-import msgspec
-
 from fusee.base.durations import seconds
-from fusee.base.errors import (
-    CodeError,
-    DecodeError,
-    EncodeError,
-    NonRetryable,
-    PayloadTooLarge,
-    RetryAfter,
-)
 
 Duration = str | timedelta | int | float
-
-_NEVER: tuple[type[BaseException], ...] = (
-    NonRetryable,
-    CodeError,
-    EncodeError,
-    PayloadTooLarge,
-    DecodeError,
-)
 
 
 class Retry:
@@ -92,50 +74,3 @@ def _classes(name: str, given: Any) -> tuple[type[Exception], ...]:
     if not all(isinstance(item, type) and issubclass(item, BaseException) for item in items):
         raise TypeError(f"Retry({name}={given!r}): a tuple of exception classes")
     return cast("tuple[type[Exception], ...]", items)
-
-
-class Verdict(msgspec.Struct, frozen=True):
-    """What follows a failed attempt: a delay in seconds, or the end and why."""
-
-    delay_s: float | None
-    exhausted: bool = False
-    """The class of error may be retried, but attempts or `within` ran out."""
-
-
-def may_retry(retry: Retry, error: BaseException) -> bool:
-    """Whether this kind of error is worth another attempt at all."""
-    if isinstance(error, RetryAfter):
-        return True
-    if isinstance(error, (*_NEVER, *retry.never_on)):
-        return False
-    if not isinstance(error, Exception) or not isinstance(error, retry.on):
-        return False
-    return retry.when is None or bool(retry.when(error))
-
-
-def after_failure(
-    retry: Retry | None, attempt: int, error: BaseException, elapsed_s: float, random: Random
-) -> Verdict:
-    """Decide what follows the failed attempt number `attempt`."""
-    if retry is None or not may_retry(retry, error):
-        return Verdict(None)
-    if retry.attempts is not None and attempt >= retry.attempts:
-        return Verdict(None, exhausted=True)
-    if isinstance(error, RetryAfter):
-        delay_s = max(0.0, error.delay)
-    else:
-        delay_s = min(retry.max_s, _raw_delay(retry, attempt))
-        delay_s *= 1 + retry.jitter * (2 * random.random() - 1)
-    if retry.within_s is not None:
-        left_s = retry.within_s - elapsed_s
-        if left_s <= 0 or (delay_s > left_s and not isinstance(error, RetryAfter)):
-            return Verdict(None, exhausted=True)
-        delay_s = min(delay_s, left_s)
-    return Verdict(delay_s)
-
-
-def _raw_delay(retry: Retry, attempt: int) -> float:
-    try:
-        return retry.initial_s * retry.factor ** (attempt - 1)
-    except OverflowError:
-        return retry.max_s

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.gate import Gate
     from fusee.engine.run_state import RunState
+    from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import AnyRecord
 
@@ -81,21 +82,21 @@ class RunTelemetry:
         self._attempts.clear()
 
     def _begin_attempt(self, attempt: Attempt) -> None:
-        run, op = attempt.run, attempt.op
-        headers = run.facts().trace_context
+        task = attempt.task
+        headers = task.started.trace_context
         parent = propagate.extract(headers)
-        of_run = self._attempts.setdefault(run.key, {})
-        opened = of_run.get(op.position)
+        of_run = self._attempts.setdefault(task.run_key, {})
+        opened = of_run.get(task.position)
         if opened is None or opened.number != attempt.attempt:
             attributes = {
-                **_attributes_of(run),
-                "fusee.journal.position": op.position,
+                **_attributes_of(task, task.started),
+                "fusee.journal.position": task.position,
                 "fusee.step.attempt": attempt.attempt,
             }
             span: trace.Span = trace.INVALID_SPAN
             if headers:  # Without a parent, each step of a run would be a trace of its own.
-                span = self._tracer.start_span(f"step {op.name}", parent, attributes=attributes)
-            opened = of_run[op.position] = _OpenAttempt(attempt.attempt, time.time_ns(), span)
+                span = self._tracer.start_span(f"step {task.name}", parent, attributes=attributes)
+            opened = of_run[task.position] = _OpenAttempt(attempt.attempt, time.time_ns(), span)
         # The attempt has a context of its own, so there is nothing to detach.
         context.attach(trace.set_span_in_context(opened.span, parent))
 
@@ -112,7 +113,7 @@ class RunTelemetry:
                 return partial(self._runs_started.add, 1, {"fusee.workflow": record.workflow})
             case Closed():
                 self._attempts.pop(run.key, None)
-                return partial(self._end_run, _attributes_of(run), run.facts(), record)
+                return partial(self._end_run, _attributes_of(run, run.facts()), run.facts(), record)
             case _:
                 return None
 
@@ -163,8 +164,7 @@ class RunTelemetry:
                 LOGGER.exception("OpenTelemetry has raised; runs go on, and this is logged once")
 
 
-def _attributes_of(run: RunState) -> dict[str, str | int]:
-    facts = run.facts()
+def _attributes_of(run: RunState | StepTask, facts: Started) -> dict[str, str | int]:
     return {
         "fusee.run.id": run.workflow_id,
         "fusee.run.ordinal": run.ordinal,

@@ -97,8 +97,8 @@ class Calls:
         stub = self.stubs.get(place_of(spec))
         arrived = _Arrived(process, stub, args, kwargs)
         step, call, world = arrived.step, arrived.call, process.world
-        if not step.op.read_only:  # A read-only step may be called again with another input.
-            given = step.op.given
+        if not step.task.call.read_only:  # A read-only step may be called again with another input.
+            given = step.task.call.given
             self.inputs.note(step.key, spec.name, arrived.payload if given is None else given)
         world.trace.add(world.now_us, "call", step.key, spec.name, text_of(arrived.payload)[:80])
         self.made.append(call)
@@ -116,7 +116,7 @@ class _Arrived:
         self.process = process
         self.step = cast("Attempt", current_step())
         self._stub = stub
-        self._theirs = theirs = self.step.op.spec
+        self._theirs = theirs = self.step.task.call.spec
         self._args, self._kwargs = args, kwargs
         registry = process.registry
         self._modules = registry.modules if isinstance(registry, ColdRegistry) else None

@@ -10,7 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.errors import RetryAfter
-from fusee.sdk.retry import Retry, after_failure
+from fusee.engine.retry import after_failure
+from fusee.sdk.retry import Retry
 
 retries = st.builds(
     Retry,

@@ -8,7 +8,7 @@ there (held, not loaded, draining) is recorded as completed and handed over late
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
@@ -16,6 +16,9 @@ from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.inbox import forget_arrived, has_arrived, record_unseen
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
+from fusee.engine.retry import retry_or_fail
+from fusee.engine.run_state import AttemptState
+from fusee.engine.step_task import AttemptStatus
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
 
@@ -24,6 +27,11 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
     from fusee.engine.run_state import RunState
+    from fusee.engine.step_task import StepResult, StepTask
+
+
+_RETURNED, _VALUE = AttemptStatus.RETURNED, Outcome.VALUE
+"""Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
 class StepHandler(OpHandler):
@@ -47,9 +55,9 @@ class StepHandler(OpHandler):
     def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
         """Ask a running attempt to stop. If none runs, fail the step with `StepCancelled`."""
         core.disarm_timer(run, op.position)
-        token = run.in_flight.get(op.position)
-        if token is not None:
-            core.steps.cancel(token)
+        attempt = run.in_flight.get(op.position)
+        if attempt is not None:
+            cancel_attempt(core, attempt)
             return
         program = run.program
         if program is None:
@@ -85,10 +93,20 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     ):
         return
     failed = run.attempts.get(op.position) if run.attempts else None
-    if failed is None:
-        core.steps.start(run, op, 1, 0)
-    else:
-        core.steps.start(run, op, failed.attempt + 1, failed.first_started_us)
+    call: Any = op  # Also a `StepCall`; `cast` would cost a function call.
+    attempt = run.in_flight[op.position] = AttemptState(
+        run.workflow_id,
+        run.ordinal,
+        op.position,
+        op.name,
+        call,
+        1 if failed is None else failed.attempt + 1,
+        call.timeout_s,
+        run.started or run.facts(),
+        run=run,
+        first_started_us=0 if failed is None else failed.first_started_us,
+    )
+    core.steps.start(attempt)
 
 
 def _cancelled(run: RunState, op: PendingOp) -> OpResult:
@@ -97,32 +115,59 @@ def _cancelled(run: RunState, op: PendingOp) -> OpResult:
     return OpResult(op.position, Outcome.FAILURE, payload)
 
 
-def step_done(core: Core, run: RunState, token: object, arrival: OpResult) -> None:
-    """An attempt brought the step's outcome. A late result of a lost attempt is dropped."""
-    if run.in_flight.get(arrival.position) is not token:
+def cancel_attempt(core: Core, attempt: AttemptState) -> None:
+    """Ask the executor to stop an attempt. If the attempt then fails, it is not retried."""
+    attempt.cancel_requested = True
+    core.steps.cancel(attempt)
+
+
+def is_lost(task: StepTask) -> bool:
+    """Return whether an attempt no longer counts: it timed out, or its run or the reign ended."""
+    assert type(task) is AttemptState
+    return task.run.in_flight.get(task.position) is not task
+
+
+def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
+    """Take an executor's report: deliver the outcome, schedule a retry, or drop a late result."""
+    assert type(task) is AttemptState
+    run, position = task.run, task.position
+    ended: OpResult | AttemptFailed | None = None
+    if result.status is _RETURNED:
+        ended = OpResult(position, _VALUE, result.payload, result.value, task.attempt)
+    if result.is_partial:
+        task.forward = None
+    if result.error is not None:
+        ended = retry_or_fail(core, task, result)
+    if task.forward is not None and ended is not None:
+        task.forward(ended)
         return
-    del run.in_flight[arrival.position]
-    if run.closed_status is not None:
+    if run.in_flight.get(position) is not task:
         return
+    del run.in_flight[position]
+    if ended is None or run.closed_status is not None:
+        return
+    if result.was_interrupted:
+        if run.interrupted is None:
+            run.interrupted = set()
+        run.interrupted.add((position, task.attempt))
     program = run.program
+    if type(ended) is AttemptFailed:
+        schedule_retry(core, run, ended)
+        return
+    assert type(ended) is OpResult
     if program is None or core.draining or program.machine.history is not None:
-        record_unseen(core, run, arrival)
-    elif arrival.position in program.pending:
-        if len(arrival.payload) >= WEIGHED_BYTES_MIN:
-            arrival.weight = len(arrival.payload)
-            core.log.weigh(arrival.weight)
-        run.inbox.append(arrival)
+        record_unseen(core, run, ended)
+    elif position in program.pending:
+        if len(ended.payload) >= WEIGHED_BYTES_MIN:
+            ended.weight = len(ended.payload)
+            core.log.weigh(ended.weight)
+        run.inbox.append(ended)
         if not run.queued:
             core.queue(run)
 
 
-def step_failed(core: Core, run: RunState, token: object, failed: AttemptFailed) -> None:
-    """An attempt failed and another one is due: journal that, so no crash resets the count."""
-    if run.in_flight.get(failed.position) is not token:
-        return
-    del run.in_flight[failed.position]
-    if not run.is_open:
-        return
+def schedule_retry(core: Core, run: RunState, failed: AttemptFailed) -> None:
+    """Record a failed attempt, so that a crash keeps the count, and arm the timer of the next."""
     core.append(run, [failed])
     core.wake()
     run.attempts[failed.position] = failed
@@ -137,9 +182,3 @@ def step_failed(core: Core, run: RunState, token: object, failed: AttemptFailed)
         core.queue(run)
     else:
         core.arm_timer(run, failed.position, failed.due_us)
-
-
-def step_lost(run: RunState, token: object, position: int) -> None:
-    """An attempt was cut off by shutdown: nothing is recorded, it runs again after a restart."""
-    if run.in_flight.get(position) is token:
-        del run.in_flight[position]

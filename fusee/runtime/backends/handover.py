@@ -137,7 +137,9 @@ class Handover:
         if running:
             self._runner.cut_off()
             await self._runner.idle(UNWIND_S)
-        return tuple(InterruptedStep(attempt.run.key, attempt.op.name) for attempt in running)
+        return tuple(
+            InterruptedStep(attempt.task.run_key, attempt.task.name) for attempt in running
+        )
 
     def _next_has_begun(self) -> None:
         if not self._begun.done():

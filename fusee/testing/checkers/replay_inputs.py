@@ -18,6 +18,6 @@ if TYPE_CHECKING:
 def given_anew(step: StepContext) -> Iterator[str]:
     """Yield a message if a replay gave a step with side effects different arguments."""
     assert isinstance(step, Attempt), "must be called inside a step function"
-    given = step.op.given
+    given = step.task.call.given
     if given is not None:
         yield f"the replay gave step {step.key} the arguments {given!r}, not the recorded ones"

@@ -33,8 +33,9 @@ from fusee.sdk.workflow import Workflow
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.program import PendingOp, Program
+    from fusee.engine.program import Program
     from fusee.engine.run_table import RunTable
+    from fusee.engine.step_task import StepTask
     from fusee.journal.machine import Machine
 
 _ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CONTINUED)
@@ -61,11 +62,10 @@ class Replayed(msgspec.Struct):
 class NothingRuns:
     """A step executor for replays, which starts no step."""
 
-    def start(self, run: RunState, op: PendingOp, attempt: int, first_started_us: int) -> object:
+    def start(self, task: StepTask) -> None:
         """Start nothing."""
-        return None
 
-    def cancel(self, token: object) -> None:
+    def cancel(self, task: StepTask) -> None:
         """Do nothing, because no step was started."""
 
     def cut_off(self) -> None:

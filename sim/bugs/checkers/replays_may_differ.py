@@ -1,6 +1,6 @@
 DESCRIPTION = "A replay may give a step whatever it likes."
 MODULE = "fusee.testing.checkers.replay_inputs"
-FRAGMENT = "given = step.op.given"
+FRAGMENT = "given = step.task.call.given"
 INSTEAD = "given = None"
 LEVEL = "full"
 SCENARIO = "draws_are_made_once"

@@ -1,6 +1,6 @@
 DESCRIPTION = "A primary accepts an outcome and lets its own copy run on (LD-7)."
 MODULE = "fusee.engine.outcome_transfer"
-FRAGMENT = "        core.steps.cancel(own_copy)"
+FRAGMENT = "        cancel_attempt(core, own_copy)"
 INSTEAD = "        pass"
 LEVEL = "cluster"
 SCENARIO = "finished_work_counts"

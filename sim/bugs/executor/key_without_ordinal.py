@@ -1,10 +1,10 @@
 DESCRIPTION = "The idempotency key of a step leaves out which run of the ID it is."
-MODULE = "fusee.executor.attempt"
+MODULE = "fusee.engine.step_task"
 FRAGMENT = """\
-        return f"{run.workflow_id}/{run.ordinal}/{self.op.position}"
+        return f"{self.workflow_id}/{self.ordinal}/{self.position}"
 """
 INSTEAD = """\
-        return f"{run.workflow_id}/1/{self.op.position}"
+        return f"{self.workflow_id}/1/{self.position}"
 """
 LEVEL = "full"
 SCENARIO = "keys_are_never_used_again"

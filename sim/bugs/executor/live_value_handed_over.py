@@ -1,6 +1,6 @@
 DESCRIPTION = "The code is given the object that the step returned, not what its bytes say."
 MODULE = "fusee.executor.runner"
-FRAGMENT = "            payload, value = op.codec.roundtrip(value)"
-INSTEAD = "            payload = op.codec.encode(value)"
+FRAGMENT = "            payload, value = codec.roundtrip(value)"
+INSTEAD = "            payload = codec.encode(value)"
 LEVEL = "full"
 SCENARIO = "values_are_what_the_log_says"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import fusee
 from fusee import Context
 from fusee.engine.lifecycle import reload
-from fusee.engine.ops.step import step_failed
+from fusee.engine.ops.step import schedule_retry
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed
 
@@ -62,7 +62,8 @@ def _fail_in_replay(scheduler: Any, run: Any) -> None:
     now_us = core.log.now_us()
     failure = encode_failure(TimeoutError())
     failed = AttemptFailed(1, 1, now_us, failure, due_us=now_us, first_started_us=now_us)
-    step_failed(core, run, run.in_flight[1], failed)
+    del run.in_flight[1]
+    schedule_retry(core, run, failed)
     scheduler.fire_timers(1)
     scheduler.run_turns(1)
     scheduler.fire_timers(1)

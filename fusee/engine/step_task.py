@@ -1,0 +1,125 @@
+"""The interface between the engine and an executor of step functions.
+
+    engine ── StepTask ──> executor ── StepResult ──> engine
+
+The executor runs one attempt and reports how it ended. It changes no run and decides nothing about
+the step: the engine keeps the attempt's state, applies the retry policy and records the outcome.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Any, Protocol
+
+import msgspec
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextvars import Context
+
+    from fusee.record.kinds import Started
+
+
+class RetryPolicy(Protocol):
+    """The settings of a `fusee.Retry`, with durations in seconds."""
+
+    attempts: int | None
+    initial_s: float
+    factor: float
+    max_s: float
+    jitter: float
+    within_s: float | None
+    on: tuple[type[Exception], ...]
+    never_on: tuple[type[Exception], ...]
+    when: Callable[[Exception], bool] | None
+
+
+class StepCall(Protocol):
+    """A step's function, input and options, as the workflow code called it."""
+
+    spec: Any
+    """The SDK's `StepSpec`: the function and its codecs. The engine does not read it."""
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    given: bytes | None
+    """The input that today's code passes, if it differs from the recorded one in `args` (ST-2)."""
+    variables: Context
+    """The context variables of the calling task."""
+    read_only: bool
+    retry: RetryPolicy | None
+
+
+class StepTask(msgspec.Struct, eq=False):
+    """One attempt of a step, for an executor to run. Tasks compare by identity."""
+
+    workflow_id: str
+    ordinal: int
+    position: int
+    name: str
+    call: StepCall
+    attempt: int
+    """The number of the attempt, from 1."""
+    timeout_s: float | None
+    """The attempt's time limit, counted from the start of its function."""
+    started: Started
+    """The run's first record: its workflow, format level and trace context."""
+    cancel_requested: bool = False
+    """Set by the engine just before it calls `StepExecutor.cancel`."""
+
+    @property
+    def run_key(self) -> str:
+        """The run's key, "id/ordinal"."""
+        return f"{self.workflow_id}/{self.ordinal}"
+
+    @property
+    def key(self) -> str:
+        """The idempotency key, "id/ordinal/position". All attempts of a step share it."""
+        return f"{self.workflow_id}/{self.ordinal}/{self.position}"
+
+
+class AttemptStatus(Enum):
+    """How an attempt ended."""
+
+    RETURNED = auto()
+    """The function returned a value, which is encoded."""
+    FAILED = auto()
+    """The function raised or timed out. The retry policy decides what follows."""
+    FAILED_FINALLY = auto()
+    """The step must not run again: it was cancelled, or its value cannot be encoded."""
+    ABANDONED = auto()
+    """A shutdown or handover stopped it. Nothing is recorded, and it runs again later (DR-3)."""
+
+
+class StepResult(msgspec.Struct):
+    """An executor's report on one `StepTask`."""
+
+    status: AttemptStatus
+    was_interrupted: bool
+    """The attempt was asked to stop, whether or not the function noticed."""
+    is_partial: bool
+    """The function may have done only part of its work, so no other primary may get this (LD-6)."""
+    payload: bytes = b""
+    value: Any = None
+    """The value decoded from `payload`, which is what a replay will see."""
+    error: BaseException | None = None
+    started_us: int = 0
+    """For a failure, the group time at which the function started."""
+
+
+class StepExecutor(Protocol):
+    """Runs step functions, and passes their results to `ops.step.finish_attempt`.
+
+    An attempt that times out may be reported a second time, when its function ends.
+    """
+
+    def start(self, task: StepTask) -> None:
+        """Run an attempt as soon as there is room."""
+        ...
+
+    def cancel(self, task: StepTask) -> None:
+        """Ask the function of an attempt to stop. Its result is still reported."""
+        ...
+
+    def cut_off(self) -> None:
+        """Ask all functions to stop, and drop the tasks that have not begun. More may follow."""
+        ...
