@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 OVERLOADED_PAUSE_S = 1.0
 ENVELOPE_BYTES = 1024
-"""An upper bound of what an outcome takes beside its payload, in memory and in a message."""
+"""An upper bound on the size of an outcome without its payload, in memory and in a message."""
 
 
 class OutcomeForwarder:
@@ -51,7 +51,7 @@ class OutcomeForwarder:
 
     @property
     def queued(self) -> int:
-        """How many outcomes no primary has answered for yet."""
+        """How many outcomes no primary has acknowledged yet."""
         return len(self._queue)
 
     def deposed(self, ended: Iterable[StepOutcome], running: Iterable[Attempt]) -> None:

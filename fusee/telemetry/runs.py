@@ -1,7 +1,8 @@
 """Spans and metrics of runs and of step attempts.
 
-They are outputs: each leaves when the record that it reports has committed. Replay appends no
-records, so it reports nothing, and an attempt that a crash took back is never exported.
+They pass the output gate: each is exported only when the record that it reports has committed.
+Replay appends no records, so it reports nothing, and an attempt whose outcome was lost in a crash
+is never exported.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ class RunTelemetry:
                 self._gate.when(run.last_ticket, self._guarded, report)
 
     def drop_attempts(self) -> None:
-        """This engine no longer leads, so it records no outcome of the attempts that are open."""
+        """Forget the open attempts: this engine is no longer the primary, and will not record them."""
         self._attempts.clear()
 
     def _begin_attempt(self, attempt: Attempt) -> None:
@@ -161,7 +162,10 @@ class RunTelemetry:
         except Exception:
             if not self._has_failed:
                 self._has_failed = True
-                LOGGER.exception("OpenTelemetry has raised; runs go on, and this is logged once")
+                LOGGER.exception(
+                    "the OpenTelemetry provider raised an error; runs are not affected, and"
+                    " further errors will not be logged"
+                )
 
 
 def _attributes_of(run: RunState | StepTask, facts: Started) -> dict[str, str | int]:

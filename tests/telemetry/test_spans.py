@@ -180,7 +180,7 @@ async def test_a_provider_that_raises_stops_no_run(provider, caplog):
         await run.signal(go)
 
         assert len(await run.result()) == 2
-    assert caplog.text.count("OpenTelemetry has raised") == 1
+    assert caplog.text.count("OpenTelemetry provider raised") == 1
 
 
 @in_loop
