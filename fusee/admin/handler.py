@@ -61,13 +61,13 @@ def encode_answer(answer: Answer) -> bytes:
     return messages.encode_message(Refused(RefusalKind.TOO_LARGE, text))
 
 
-async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messages.Shown:
+async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messages.RunReply:
     show = requests.Show(check_id(request.id), request.ordinal, True, request.full_inputs)
     info, journal = await target.call(show)
     if not request.with_result or info.status != RunStatus.COMPLETED:
-        return messages.Shown(info, journal)
+        return messages.RunReply(info, journal)
     _, closed = await target.call(requests.Result(info.id, info.ordinal))
-    return messages.Shown(info, journal, closed.payload)
+    return messages.RunReply(info, journal, closed.payload)
 
 
 async def _carry_out(target: AdminTarget, request: Request) -> Answer:
@@ -76,14 +76,14 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
     match request:
         case messages.SendCall():
             inner = cast("requests.Request[Any]", request.request)
-            return messages.CallAnswered(inner.answer_of(await call(inner)))
+            return messages.CallResult(inner.answer_of(await call(inner)))
         case messages.AskInfo():
             return target.info()
         case messages.AskRuns(wanted):
             found = await call(requests.Runs(*astuple(wanted)))
-            return messages.Runs(found.rows, found.cursor)
+            return messages.RunListReply(found.rows, found.cursor)
         case messages.AskCount(query):
-            return messages.Counted(await call(requests.Count(query)))
+            return messages.CountReply(await call(requests.Count(query)))
         case messages.AskRun():
             return await _describe_run(target, request)
         case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
@@ -91,11 +91,11 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             check_id(signal_id, what="signal's ID")
             check_name(name, what="signal's name")
             signal = requests.Signal(workflow_id, ordinal, name, payload, signal_id)
-            return messages.Signalled(await call(signal))
+            return messages.SignalAck(await call(signal))
         case messages.AskQuery(workflow_id, name, payload, ordinal):
             asked = requests.Query(check_id(workflow_id), ordinal, name, payload)
-            return messages.Answered(await call(asked))
+            return messages.QueryReply(await call(asked))
         case messages.DeleteRun(workflow_id, ordinal):
-            return messages.RunDeleted(await call(requests.Delete(check_id(workflow_id), ordinal)))
+            return messages.DeleteReply(await call(requests.Delete(check_id(workflow_id), ordinal)))
         case messages.AskTree(workflow_id, ordinal):
-            return messages.Grown(await tree_of(target, check_id(workflow_id), ordinal))
+            return messages.TreeReply(await tree_of(target, check_id(workflow_id), ordinal))

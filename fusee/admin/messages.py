@@ -24,30 +24,30 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+class OwnerMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Base of all requests and answers."""
 
 
 # ---------------------------------------------------------------- requests
 
 
-class AskInfo(Message, frozen=True, tag="info"):
+class AskInfo(OwnerMessage, frozen=True, tag="info"):
     """Get the owning process's identity and its run counts."""
 
 
-class AskRuns(Message, frozen=True, tag="runs"):
+class AskRuns(OwnerMessage, frozen=True, tag="runs"):
     """List runs."""
 
     wanted: ListRequest = ListRequest()
 
 
-class AskCount(Message, frozen=True, tag="count"):
+class AskCount(OwnerMessage, frozen=True, tag="count"):
     """Count runs."""
 
     query: str = ""
 
 
-class AskRun(Message, frozen=True, tag="run"):
+class AskRun(OwnerMessage, frozen=True, tag="run"):
     """Describe a run and its operations. The default is the ID's newest run."""
 
     id: str
@@ -58,7 +58,7 @@ class AskRun(Message, frozen=True, tag="run"):
     """Also return the result, if the run has completed."""
 
 
-class SendSignal(Message, frozen=True, tag="signal"):
+class SendSignal(OwnerMessage, frozen=True, tag="signal"):
     """Send a signal. `payload` is JSON, empty for None. `signal_id` deduplicates it."""
 
     id: str
@@ -68,7 +68,7 @@ class SendSignal(Message, frozen=True, tag="signal"):
     ordinal: Ordinal | None = None
 
 
-class AskQuery(Message, frozen=True, tag="query"):
+class AskQuery(OwnerMessage, frozen=True, tag="query"):
     """Ask a run's query handler. `payload` is JSON, empty for None."""
 
     id: str
@@ -77,21 +77,21 @@ class AskQuery(Message, frozen=True, tag="query"):
     ordinal: Ordinal | None = None
 
 
-class DeleteRun(Message, frozen=True, tag="delete"):
+class DeleteRun(OwnerMessage, frozen=True, tag="delete"):
     """Delete a finished run. The default is the ID's newest run."""
 
     id: str
     ordinal: Ordinal | None = None
 
 
-class AskTree(Message, frozen=True, tag="tree"):
+class AskTree(OwnerMessage, frozen=True, tag="tree"):
     """Get the tree of runs linked to a run. The default is the ID's newest run."""
 
     id: str
     ordinal: Ordinal | None = None
 
 
-class SendCall(Message, frozen=True, tag="call"):
+class SendCall(OwnerMessage, frozen=True, tag="call"):
     """Carries any request of `fusee.api`, so a new client call needs no message of its own."""
 
     request: ClientRequest
@@ -104,7 +104,7 @@ Request = (
 # ---------------------------------------------------------------- answers
 
 
-class OwnerInfo(Message, frozen=True, tag="info"):
+class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """The process that owns a directory. `refused` counts refused frames by reason."""
 
     pid: int
@@ -115,20 +115,20 @@ class OwnerInfo(Message, frozen=True, tag="info"):
     refused: dict[str, int] = {}
 
 
-class Runs(Message, frozen=True, tag="runs"):
+class RunListReply(OwnerMessage, frozen=True, tag="runs"):
     """One page of a list, and the cursor of the next page."""
 
     rows: list[RunListRow]
     cursor: str | None = None
 
 
-class Counted(Message, frozen=True, tag="count"):
+class CountReply(OwnerMessage, frozen=True, tag="count"):
     """How many runs match."""
 
     count: RunCount
 
 
-class Shown(Message, frozen=True, tag="run"):
+class RunReply(OwnerMessage, frozen=True, tag="run"):
     """One run and its operations, read at the same moment."""
 
     info: RunInfo
@@ -137,7 +137,7 @@ class Shown(Message, frozen=True, tag="run"):
     """The payload of a completed run's result, if it was requested. Older engines omit it."""
 
 
-class Signalled(Message, frozen=True, tag="signal"):
+class SignalAck(OwnerMessage, frozen=True, tag="signal"):
     """The signal is durable.
 
     `value_differs` is true if its ID was already used with another value, which is kept.
@@ -146,25 +146,25 @@ class Signalled(Message, frozen=True, tag="signal"):
     value_differs: bool = False
 
 
-class Answered(Message, frozen=True, tag="query"):
+class QueryReply(OwnerMessage, frozen=True, tag="query"):
     """What the query handler returned, as JSON; empty for None."""
 
     payload: bytes
 
 
-class RunDeleted(Message, frozen=True, tag="delete"):
+class DeleteReply(OwnerMessage, frozen=True, tag="delete"):
     """The deletion is durable. `deleted` identifies the run."""
 
     deleted: Deleted
 
 
-class Grown(Message, frozen=True, tag="tree"):
+class TreeReply(OwnerMessage, frozen=True, tag="tree"):
     """The tree of runs linked to a run."""
 
     tree: RunTree
 
 
-class CallAnswered(Message, frozen=True, tag="call"):
+class CallResult(OwnerMessage, frozen=True, tag="call"):
     """The result of a `SendCall`; the request's `result_of` reads it."""
 
     answer: CallAnswer
@@ -198,7 +198,7 @@ class RefusalKind(StrEnum):
     INTERNAL = "internal"
 
 
-class Refused(Message, frozen=True, tag="refused"):
+class Refused(OwnerMessage, frozen=True, tag="refused"):
     """A refused request. `text` is the message for the operator."""
 
     kind: str
@@ -207,14 +207,14 @@ class Refused(Message, frozen=True, tag="refused"):
 
 Answer = (
     OwnerInfo
-    | Runs
-    | Counted
-    | Shown
-    | Signalled
-    | Answered
-    | RunDeleted
-    | Grown
-    | CallAnswered
+    | RunListReply
+    | CountReply
+    | RunReply
+    | SignalAck
+    | QueryReply
+    | DeleteReply
+    | TreeReply
+    | CallResult
     | Refused
 )
 

@@ -127,7 +127,7 @@ ADMIN_CONNECTIONS_MAX = 16
 # Health
 HEALTH_CONNECTIONS_MAX = 64
 """The most open connections. Beyond it, the oldest that has sent no request is dropped."""
-TRAIL_MARKS_MAX = 64
+LAG_SAMPLES_MAX = 64
 """The most samples that `ApplyLagTracker` keeps of commits that the engine has not applied."""
 
 # Between replicas

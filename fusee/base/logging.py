@@ -21,7 +21,7 @@ else:
     _Adapter = logging.LoggerAdapter
 
 
-class _Unfailing(_Adapter):
+class _SafeLogger(_Adapter):
     def log(self, level: int, msg: object, *args: Any, **kwargs: Any) -> None:
         """Write a line; all other methods call this one."""
         try:
@@ -46,8 +46,8 @@ def _escape_record(record: logging.LogRecord) -> bool:
     return True
 
 
-def logger(name: str) -> _Unfailing:
+def logger(name: str) -> _SafeLogger:
     """Return the safe logger with this name."""
     named = logging.getLogger(name)
     named.addFilter(_escape_record)
-    return _Unfailing(named, None)
+    return _SafeLogger(named, None)

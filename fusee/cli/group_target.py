@@ -16,7 +16,7 @@ import msgspec
 from fusee.admin.status.evaluate import judge
 from fusee.admin.status.group_view import GroupView
 from fusee.admin.status.poll import NoAnswer, ask_group
-from fusee.admin.status.replies import Asked, PollFailure, Reply, group_of
+from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -41,31 +41,33 @@ class GroupTarget(msgspec.Struct, frozen=True):
     group_id: bytes = b""
     """The ID of the intended group; empty while only the seeds identify it."""
 
-    def look(self) -> GroupView:
+    def poll(self) -> GroupView:
         """Poll the group and return its state. Fails with exit code 7 or 8 if none answers."""
-        return self.seen(asyncio.run(ask_group(self.seeds, self.tls)))
+        return self.evaluate_or_fail(asyncio.run(ask_group(self.seeds, self.tls)))
 
-    def seen(self, asked: Sequence[Asked]) -> GroupView:
+    def evaluate_or_fail(self, asked: Sequence[PollResult]) -> GroupView:
         """Evaluate poll results. Fails with exit code 7 or 8 if no member answered."""
-        view = self.judged(asked)
+        view = self.evaluate(asked)
         if view is None:
-            raise nobody_answers(asked)
+            raise unreachable_failure(asked)
         return view
 
-    def judged(self, asked: Sequence[Asked], earlier: Sequence[Reply] = ()) -> GroupView | None:
+    def evaluate(
+        self, asked: Sequence[PollResult], earlier: Sequence[Reply] = ()
+    ) -> GroupView | None:
         """Evaluate poll results. Return None if no member answered."""
         view = judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
         # If the group is known to exist, blank replicas at its addresses must not make it look
         # uninitialised.
         return None if self.group_id and view is not None and not view.is_initialised else view
 
-    def of(self, view: GroupView) -> GroupTarget:
+    def pinned_to(self, view: GroupView) -> GroupTarget:
         """Return a target pinned to this group's ID, with all its members added as seeds."""
         seeds = tuple(dict.fromkeys((*self.seeds, *(one.address for one in view.replicas))))
         return msgspec.structs.replace(self, seeds=seeds, group_id=view.group_id)
 
 
-def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
+def unreachable_failure(asked: Sequence[PollResult]) -> CommandFailed:
     """Build the failure for a poll that no member answered, with one line per address."""
     silent = [one for one in asked if not isinstance(one, Reply)]
     lines = "".join(f"\n  {_text_of(one)}" for one in asked)
@@ -82,10 +84,10 @@ def nobody_answers(asked: Sequence[Asked]) -> CommandFailed:
     )
 
 
-def _text_of(one: Asked) -> str:
+def _text_of(one: PollResult) -> str:
     if not isinstance(one, Reply):
         return one.text
-    said = one.standing
+    said = one.report
     return f"{said.name} answers at {one.address}, in status {said.status}, and is not a member"
 
 
@@ -100,7 +102,7 @@ def failure_of_call(error: NoAnswer) -> CommandFailed:
     return CommandFailed(code, str(error))
 
 
-def no_replica(view: GroupView, name: str) -> CommandFailed:
+def unknown_replica_failure(view: GroupView, name: str) -> CommandFailed:
     """Build the failure for an unknown replica name. It lists the known names."""
     known = ", ".join(one.name for one in view.replicas)
     return CommandFailed(
@@ -108,7 +110,7 @@ def no_replica(view: GroupView, name: str) -> CommandFailed:
     )
 
 
-def founded(view: GroupView) -> GroupView:
+def require_initialised(view: GroupView) -> GroupView:
     """Return `view` if the group is initialised, or fail with exit code 4."""
     if not view.is_initialised:
         raise CommandFailed(
@@ -125,7 +127,9 @@ def group_options(command: F) -> F:
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, directory: Path, **kwargs: Any) -> Any:
         # An explicit --dir takes precedence over seeds from the environment.
-        if not target.seeds or (_is_said("directory") and not _is_said("seeds")):
+        if not target.seeds or (
+            _is_on_command_line("directory") and not _is_on_command_line("seeds")
+        ):
             target = _target_on_this_host(directory, target.tls)
         return command(*args, target=target, **kwargs)
 
@@ -137,7 +141,7 @@ def _target_on_this_host(directory: Path, tls: Tls | None) -> GroupTarget:
     try:
         return _target_in(directory, tls)
     except (CommandFailed, DirectoryRefused, OSError):
-        cluster = None if _is_said("directory") else config_defaults().cluster
+        cluster = None if _is_on_command_line("directory") else config_defaults().cluster
         if cluster is None:
             raise
         return GroupTarget(_addresses_of(cluster), tls, cluster.me)
@@ -147,7 +151,7 @@ def _addresses_of(cluster: ClusterConfig) -> tuple[str, ...]:
     return tuple(join_address(*split_address(text)) for text in cluster.replicas.values())
 
 
-def _is_said(parameter: str) -> bool:
+def _is_on_command_line(parameter: str) -> bool:
     source = click.get_current_context().get_parameter_source(parameter)
     return source is click.core.ParameterSource.COMMANDLINE
 
@@ -185,7 +189,7 @@ def optional_group_options(command: F) -> F:
 
 def _seeds_instead_of(directory: Path, seeds: tuple[str, ...]) -> tuple[str, ...]:
     """Return the replicas to contact, or an empty tuple if the command should use the directory."""
-    if _is_said("seeds"):
+    if _is_on_command_line("seeds"):
         return seeds
     source = click.get_current_context().get_parameter_source("directory")
     if source is not click.core.ParameterSource.DEFAULT:

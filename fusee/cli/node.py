@@ -10,19 +10,24 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
-from fusee.admin.plans.failover import FailoverRefused, plan_move
+from fusee.admin.plans.failover import FailoverRefused, plan_failover
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.poll import ask_group
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.cluster.status_output import document_of, print_replicas
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, founded, group_options, no_replica
+from fusee.cli.group_target import (
+    GroupTarget,
+    group_options,
+    require_initialised,
+    unknown_replica_failure,
+)
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, visible
 
 if TYPE_CHECKING:
     from fusee.admin.plans.failover import FailoverPlan
-    from fusee.admin.status.candidates import Loss
+    from fusee.admin.status.candidates import LossImpact
     from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -48,14 +53,14 @@ def _one_replica(command: F) -> F:
 
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, name: str | None, **kwargs: Any) -> Any:
-        view = founded(target.look())
+        view = require_initialised(target.poll())
         replica = view.named(name or target.own_name)
         if replica is None and not name and not target.own_name:
             raise click.UsageError(
                 "name the replica: --replica, or FUSEE_CLUSTER_ME or --dir without --seed"
             )
         if replica is None:
-            raise no_replica(view, name or target.own_name)
+            raise unknown_replica_failure(view, name or target.own_name)
         return command(*args, target=target, view=view, replica=replica, **kwargs)
 
     return cast("F", _replica_option(group_options(run)))
@@ -80,7 +85,7 @@ def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: s
         if replica.refused:
             counts = (f"{reason} {count:,}" for reason, count in sorted(replica.refused.items()))
             click.echo(f"connections refused: {', '.join(counts)}")
-    if not replica.does_its_part:
+    if not replica.is_active:
         raise click.exceptions.Exit(ExitCode.UNAVAILABLE)
 
 
@@ -112,18 +117,18 @@ def drain(
     try:
         # Check again: if two replicas are drained at once, the later command sees the other one
         # here (AD-7).
-        loss, move = _plan_loss(target.of(view).look(), replica)
+        loss, move = _plan_loss(target.pinned_to(view).poll(), replica)
     except CommandFailed:
         asyncio.run(set_drained(target, view, replica, is_drained=False))
         raise
     if move is not None:
-        leader = asyncio.run(_give_way(target, view, move, grace_s, timeout_s))
+        leader = asyncio.run(_hand_over_drained(target, view, move, grace_s, timeout_s))
         click.echo(f"{leader.replica} is now the primary, view {leader.view}")
-        loss = asyncio.run(_until_bearable(target.of(view), view, replica, timeout_s))
+        loss = asyncio.run(_wait_until_spare(target.pinned_to(view), view, replica, timeout_s))
     click.echo(f"{replica.name} may be stopped: {loss.text}")
 
 
-def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, FailoverPlan | None]:
+def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[LossImpact, FailoverPlan | None]:
     """Return the effect of losing a replica, and the handover that must come first, if any.
 
     Fails with exit code 5 if the group cannot spare the replica.
@@ -133,12 +138,12 @@ def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[Loss, FailoverPla
         why = "it is no longer a member" if loss is None else f"without {replica.name} {loss.text}"
         raise CommandFailed(ExitCode.REFUSED, f"refused: {why}. Nothing was changed")
     try:
-        return loss, plan_move(view, None) if loss.leads else None
+        return loss, plan_failover(view, None) if loss.leads else None
     except FailoverRefused as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
 
 
-async def _give_way(
+async def _hand_over_drained(
     target: GroupTarget, view: GroupView, move: FailoverPlan, grace_s: float, timeout_s: float
 ) -> PrimaryInfo:
     """Make the drained primary hand over. If it refuses, undo the drain."""
@@ -151,16 +156,16 @@ async def _give_way(
     return leader
 
 
-async def _until_bearable(
+async def _wait_until_spare(
     target: GroupTarget, view: GroupView, replica: ReplicaView, timeout_s: float
-) -> Loss:
+) -> LossImpact:
     """Wait until the group can spare the former primary, or fail with exit code 1.
 
     Its vote may have started the new view, and the other replicas may need a moment to join.
     """
     deadline = time.monotonic() + timeout_s
     while True:
-        now = target.judged(await ask_group(target.seeds, target.tls))
+        now = target.evaluate(await ask_group(target.seeds, target.tls))
         loss = None if now is None else loss_of(now, replica.name)
         if loss is not None and loss.is_bearable and not loss.leads:
             return loss

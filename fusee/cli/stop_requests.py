@@ -23,7 +23,7 @@ class StopRequests:
         self._loop = asyncio.get_running_loop()
         self._by_signal = 0
         self._by_pipe = 0
-        self._told = 0
+        self._notified = 0
         reset_stop_signals_in_children()
         for number in STOP_SIGNALS:
             self._loop.add_signal_handler(number, self._signalled)
@@ -33,17 +33,17 @@ class StopRequests:
 
     def _signalled(self) -> None:
         self._by_signal += 1
-        self._tell()
+        self._notify()
 
     def _read(self, fd: int) -> None:
         requests = os.read(fd, 16)
         if not requests:
             self._loop.remove_reader(fd)
         self._by_pipe = max(1, self._by_pipe + len(requests))
-        self._tell()
+        self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         count = max(self._by_signal, self._by_pipe)
-        if count > self._told:
-            self._told = count
+        if count > self._notified:
+            self._notified = count
             self._on_request(count)

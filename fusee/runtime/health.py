@@ -77,7 +77,7 @@ class HealthMonitor:
         committed_op = status.commit_op if status.is_leading else status.told_op
         # A primary has produced every committed batch, so it is never behind.
         taken_op = status.commit_op if controller.leads else controller.folded_op
-        return self._apply_lag.look(taken_op, committed_op, self._clock.monotonic_ns())
+        return self._apply_lag.sample(taken_op, committed_op, self._clock.monotonic_ns())
 
 
 def _certificate_of(tls: Tls) -> Certificate:

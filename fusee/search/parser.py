@@ -31,7 +31,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.instants import parse_instant
 from fusee.search.resolve import FIELDS
-from fusee.search.tokenizer import Token, TokenKind, bad, cut
+from fusee.search.tokenizer import Token, TokenKind, bad, tokenize
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery
@@ -51,7 +51,7 @@ def parse(query: str) -> Search:
 class _Parser:
     def __init__(self, query: str) -> None:
         self._query = query
-        self._words = cut(query)
+        self._words = tokenize(query)
         self._next = 0
         self._conditions = 0
 

@@ -51,7 +51,7 @@ def bad(query: str, at: int, problem: str) -> BadQuery:
     return BadQuery(f"{problem}\n  {shown}\n  {' ' * (at - start - first)}^", at)
 
 
-def cut(query: str) -> list[Token]:
+def tokenize(query: str) -> list[Token]:
     """Return the tokens of a query, followed by an END token. Raises `BadQuery`."""
     try:
         size = len(query.encode())

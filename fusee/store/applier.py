@@ -29,8 +29,8 @@ from fusee.base.limits import (
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import no_pause
 from fusee.log.batch import BatchKind
-from fusee.store.failures import is_of_a_flush, judged, told
-from fusee.store.lag import Lag, pace_s
+from fusee.store.failures import classify_write_error, error_for_waiters, is_flush_failure
+from fusee.store.lag import StoreLag, pace_s
 
 if TYPE_CHECKING:
     import asyncio
@@ -58,10 +58,10 @@ MARK_S = 5.0
 HASTE_BYTES = 16 * MIB
 CLOSE_S_MAX = 10.0
 
-Then = Callable[["BaseException | None"], object]
+AppliedCallback = Callable[["BaseException | None"], object]
 
 
-class _Done(NamedTuple):
+class _TransactionResult(NamedTuple):
     """The outcome of a transaction."""
 
     batches: Sequence[Batch]
@@ -78,7 +78,7 @@ class BatchApplier:
     """The deadline for a checkpoint that another replica is waiting for."""
     _is_loading = False
     """The log is still reading the next batch from disk."""
-    _is_given_up = False
+    _is_abandoned = False
     """The store was abandoned. A late result must not be mistaken for one of its successor."""
 
     def __init__(
@@ -128,13 +128,13 @@ class BatchApplier:
         """The bytes that were fed in total, and up to the last checkpoint mark."""
         self._applied_bytes = self._saved_bytes = 0
         self._saved_ns = self._monotonic_ns()
-        self._lag = Lag(applied_op, self._saved_ns)
+        self._lag = StoreLag(applied_op, self._saved_ns)
         self._working: BackgroundJob | None = None
-        self._done: _Done | None = None
+        self._done: _TransactionResult | None = None
         self._timer: asyncio.Handle | None = None
         self._timer_due_s = 0.0
         """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
-        self._waiting: list[tuple[int, Then]] = []
+        self._waiting: list[tuple[int, AppliedCallback]] = []
         self._is_closed = False
 
     # ------------------------------------------------------------ the engine's interface
@@ -179,7 +179,7 @@ class BatchApplier:
         behind_s = (self._monotonic_ns() - self._lag.level_ns) / 1e9
         return self.bytes_behind > STORE_BEHIND_BYTES_MAX or behind_s > STORE_BEHIND_S_MAX
 
-    def when_applied(self, op: int, then: Then) -> None:
+    def when_applied(self, op: int, then: AppliedCallback) -> None:
         """Call `then(None)` once the store has applied `op`, or `then(error)` if it cannot.
 
         `op` may be a committed batch that has not been fed yet.
@@ -216,11 +216,11 @@ class BatchApplier:
             self._working.join(CLOSE_S_MAX)
             self._receive()
         if is_replaced or isinstance(self.failure, RunStoreDamaged):
-            self._is_given_up = True
+            self._is_abandoned = True
             self.index.close()
             if self._working is None:  # SQLite's close would block until the writer finishes.
                 self._database.close()
-            self._tell_waiting(EngineStopped())
+            self._fail_waiters(EngineStopped())
         elif self._working is None:
             self._work(self._take(STORE_QUEUE_BYTES_MAX), is_savepoint=True).join(CLOSE_S_MAX)
             self._receive()
@@ -279,7 +279,7 @@ class BatchApplier:
     def _take(self, bytes_max: int) -> list[Batch]:
         """Dequeue the next transaction's batches, stopping after a checkpoint mark."""
         if not self._queue and self._fed_op > self._taken_op:
-            self._read_on(bytes_max)
+            self._read_more(bytes_max)
         batches: list[Batch] = []
         size_bytes = 0
         while self._queue and (not batches or size_bytes + len(self._queue[0].data) <= bytes_max):
@@ -293,12 +293,12 @@ class BatchApplier:
         self._queue_bytes -= size_bytes
         return batches
 
-    def _read_on(self, bytes_max: int) -> None:
+    def _read_more(self, bytes_max: int) -> None:
         """Refill the queue from the log. If the batches are not available, a later call retries."""
         try:
             found = self._read(OpNumber(self._taken_op + 1), bytes_max)
         except (OSError, AcknowledgedDataLost) as error:
-            self._failed(_Done((), False, False, error))
+            self._failed(_TransactionResult((), False, False, error))
         else:
             self._is_loading = not found
             self._put_back([batch for batch in found if batch.op <= self._fed_op])
@@ -310,31 +310,31 @@ class BatchApplier:
     def _work(self, batches: Sequence[Batch], *, is_savepoint: bool) -> BackgroundJob:
         is_last = self._is_closed
         # A store that is falling behind stops yielding the GIL.
-        is_hasty = is_last or self.bytes_behind > HASTE_BYTES
-        self._database.pause = no_pause if is_hasty else self._pause
+        is_urgent = is_last or self.bytes_behind > HASTE_BYTES
+        self._database.pause = no_pause if is_urgent else self._pause
         has_mark = bool(batches) and batches[-1].kind == BatchKind.CHECKPOINT_MARK
         is_mark = has_mark or self._is_mark_due
         is_savepoint = is_savepoint or is_mark
-        scrub = no_pause if is_hasty or self._waiting else self._scrub
+        scrub = no_pause if is_urgent or self._waiting else self._scrub
 
         def work() -> None:
             error: BaseException | None = None
             try:
                 self._database.apply(batches, is_savepoint=is_savepoint)
-                if not self._is_given_up:
+                if not self._is_abandoned:
                     if is_mark:
                         self._at_mark(self._database.state)
                     scrub()
             except BaseException as raised:
-                self.index.has_flush_failed |= is_of_a_flush(raised)
-                error = judged(raised)
+                self.index.has_flush_failed |= is_flush_failure(raised)
+                error = classify_write_error(raised)
                 # An unwritable store counts as damaged, so that it is replaced (C-17). Mark it
                 # before the close, which must not copy its WAL (RS-29).
                 self.index.note(error)
             if is_last:
                 self.index.close()
                 self._database.close()
-            self._done = _Done(batches, is_savepoint, is_mark, error)
+            self._done = _TransactionResult(batches, is_savepoint, is_mark, error)
             self._wake(self._receive)
 
         self._working = working = self._run_aside(work, "fusee-store")
@@ -346,7 +346,7 @@ class BatchApplier:
         if done is None:
             return  # `close` has already handled it.
         self._working = None
-        if self._is_given_up:
+        if self._is_abandoned:
             self._database.close()
         elif done.error is None:
             self._applied(done)
@@ -354,7 +354,7 @@ class BatchApplier:
             self._failed(done)
         self._plan()
 
-    def _applied(self, done: _Done) -> None:
+    def _applied(self, done: _TransactionResult) -> None:
         if self.failure is not None:
             LOGGER.warning("the run store is writable again")
             self.failure = None
@@ -368,14 +368,14 @@ class BatchApplier:
             self._saved_bytes = self._applied_bytes
             self._on_savepoint(OpNumber(state.applied_op), state.applied_hash)
         if self._is_closed:
-            self._tell_waiting(EngineStopped())
+            self._fail_waiters(EngineStopped())
             return  # The database is closed.
         waiting, self._waiting = self._waiting, []
         for op, then in waiting:
             self.when_applied(op, then)
         self._on_applied()
 
-    def _failed(self, done: _Done) -> None:
+    def _failed(self, done: _TransactionResult) -> None:
         self._taken_op -= len(done.batches)
         self._put_back(done.batches)
         error = done.error
@@ -389,9 +389,9 @@ class BatchApplier:
             )
         before, self.failure = self.failure, error
         if before is not None or isinstance(error, RunStoreDamaged):
-            self._tell_waiting(told(error))
+            self._fail_waiters(error_for_waiters(error))
 
-    def _tell_waiting(self, error: BaseException) -> None:
+    def _fail_waiters(self, error: BaseException) -> None:
         waiting, self._waiting = self._waiting, []
         for _, then in waiting:
             then(error)

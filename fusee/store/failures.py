@@ -7,24 +7,24 @@ import sqlite3
 from fusee.base.errors import EngineError, Overloaded, RunStoreDamaged, StorageFull
 
 _DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
-_OF_NO_TYPE = "Could not decode to UTF-8", "JSON cannot hold BLOB"
+_WRONG_TYPE_MESSAGES = "Could not decode to UTF-8", "JSON cannot hold BLOB"
 """SQLite's messages for a value whose type was corrupted. Neither has its own error code."""
 
 
 def is_damage(error: BaseException) -> bool:
     """Whether the file is corrupt. An I/O error or a lack of descriptors does not show that."""
-    if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_OF_NO_TYPE):
+    if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_WRONG_TYPE_MESSAGES):
         return True
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF
     return isinstance(error, RunStoreDamaged) or code in _DAMAGE
 
 
-def is_of_a_flush(error: BaseException) -> bool:
+def is_flush_failure(error: BaseException) -> bool:
     """Whether a flush failed, so that writes that had succeeded may be lost."""
     return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_IOERR_FSYNC
 
 
-def judged(error: BaseException) -> BaseException:
+def classify_write_error(error: BaseException) -> BaseException:
     """Return `RunStoreDamaged` if the failed transaction must not be retried, else `error`.
 
     A full disk is temporary. After a failed flush the disk's contents are unknown, and a second
@@ -43,7 +43,7 @@ def unreadable(error: BaseException) -> EngineError:
     return EngineError(f"the run store cannot be read: {error}")
 
 
-def told(error: BaseException) -> EngineError:
+def error_for_waiters(error: BaseException) -> EngineError:
     """Return the error for callers that are waiting for a store whose transactions fail."""
     if isinstance(error, RunStoreDamaged):
         return error

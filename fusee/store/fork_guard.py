@@ -21,13 +21,13 @@ _own: WeakKeyDictionary[sqlite3.Connection, tuple[int, int]] = WeakKeyDictionary
 _inherited: dict[sqlite3.Connection, tuple[int, int]] = {}
 
 
-def opened(connection: sqlite3.Connection, path: Path) -> None:
+def register(connection: sqlite3.Connection, path: Path) -> None:
     """Register a connection to a file."""
     with suppress(FileNotFoundError):  # A deleted file cannot be reopened.
         _own[connection] = fork.identity(path)
 
 
-def let_go(connection: sqlite3.Connection) -> bool:
+def unregister(connection: sqlite3.Connection) -> bool:
     """Unregister a connection. Return whether this process may close it."""
     _own.pop(connection, None)
     return connection not in _inherited

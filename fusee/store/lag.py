@@ -15,7 +15,7 @@ def pace_s(changed_rows: int) -> float:
     return min(max(PACE_S, changed_rows * ROW_PACE_S), PACE_S_MAX)
 
 
-class Lag:
+class StoreLag:
     """Estimates the age of the oldest unapplied batch, overestimating by at most a factor of two.
 
     A store can keep up and still have unapplied batches at every moment. This class therefore times

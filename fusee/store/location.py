@@ -129,13 +129,13 @@ class FileLocation:
             sync_directory(self._directory)
         fork_guard.check_not_inherited(self._path)
         connection = _connect(self.name)
-        connection.around_close = self._sparing_the_file
+        connection.around_close = self._without_wal_copy
         connection.directory = self._directory
-        fork_guard.opened(connection, self._path)
+        fork_guard.register(connection, self._path)
         return connection
 
     @contextmanager
-    def _sparing_the_file(self) -> Generator[None]:
+    def _without_wal_copy(self) -> Generator[None]:
         """Keep a close from copying a damaged store's WAL into the file (RS-29).
 
         SQLite does that when the last connection closes, unless that one is read-only.
@@ -186,7 +186,7 @@ class FileLocation:
         wal, new = self._side("-wal"), self._side("-wal.new")
         if not wal.exists():
             return
-        with self._kept_from_others():
+        with self._exclusive_lock():
             try:
                 new.touch(mode=0o600)
                 shutil.copyfile(wal, new)
@@ -198,7 +198,7 @@ class FileLocation:
         sync_directory(self._directory)
 
     @contextmanager
-    def _kept_from_others(self) -> Generator[None]:
+    def _exclusive_lock(self) -> Generator[None]:
         """Take SQLite's lock on the file. Raises `OSError` if another connection has it open.
 
         That connection would keep using the old WAL, and copy it into the file with the new WAL's
@@ -269,7 +269,7 @@ class Connection(sqlite3.Connection):
 
     def close(self) -> None:
         """Close the connection, unless it was inherited from a parent process (RS-31)."""
-        if not fork_guard.let_go(self):
+        if not fork_guard.unregister(self):
             return
         around, self.around_close = self.around_close, nullcontext
         with around():

@@ -124,7 +124,7 @@ def read_journals(
     # Read rows and chunks from one snapshot, or a commit could fall between the statements.
     runs: list[tuple[RunRow, bytes]] = []
     size_bytes = 0
-    with one_moment(connection):
+    with read_transaction(connection):
         for row, turns in journals_of(connection, selection, values):
             runs.append((row, turns))
             size_bytes += len(turns)
@@ -134,16 +134,16 @@ def read_journals(
 
 
 @contextmanager
-def one_moment(connection: sqlite3.Connection) -> Generator[None]:
+def read_transaction(connection: sqlite3.Connection) -> Generator[None]:
     """Run the enclosed statements in one read transaction."""
     connection.execute("BEGIN")
     try:
         yield
     finally:
-        _end_moment(connection)
+        _end_read_transaction(connection)
 
 
-def _end_moment(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -> None:
+def _end_read_transaction(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -> None:
     if not connection.in_transaction:  # A disk error has already ended it.
         return
     try:
@@ -153,7 +153,7 @@ def _end_moment(connection: sqlite3.Connection, tries: int = COMMIT_TRIES_MAX) -
         # the WAL grow.
         if error.sqlite_errorcode != sqlite3.SQLITE_INTERRUPT or tries == 1:
             raise
-        _end_moment(connection, tries - 1)
+        _end_read_transaction(connection, tries - 1)
 
 
 def journals_of(

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.fold import RunRow
 
 LOGGER = logger("fusee")
-LOOK_S: Final = 1.0
+STEP_S: Final = 1.0
 PASS_S: Final = 3600.0
 """The pause between two passes over the store."""
 ROWS: Final = 250
@@ -56,13 +56,13 @@ class StoreScrubber:
         """The hash of the last deleted ID that was checked; None until all runs are checked."""
         self._is_over = False
 
-    def look(self) -> None:
+    def step(self) -> None:
         """Check the next rows if a step is due. Never raises, since the transaction succeeded."""
         now_ns = self._monotonic_ns()
         if self._is_over or now_ns < self._due_ns:
             return
         try:
-            is_last = self._read_on()
+            is_last = self._read_more()
         except (sqlite3.Error, RunStoreDamaged, MemoryError) as error:
             is_last = False  # Retry after a transient error.
             if is_damage(error):
@@ -74,9 +74,9 @@ class StoreScrubber:
                     error,
                 )
                 self._on_damage(error)
-        self._due_ns = now_ns + int((PASS_S if is_last else LOOK_S) * 1e9)
+        self._due_ns = now_ns + int((PASS_S if is_last else STEP_S) * 1e9)
 
-    def _read_on(self) -> bool:
+    def _read_more(self) -> bool:
         """Check the next rows. Return whether the pass is complete."""
         if self._id_hash is None:
             before, size_bytes = self._number, 0

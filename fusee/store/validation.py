@@ -43,7 +43,7 @@ class StoreRejected(DirectoryRefused):
         self.is_unwritten = is_unwritten
 
 
-class _Refused(Exception):
+class _InvalidDatabase(Exception):
     """The database is invalid. The message is the reason."""
 
     def __init__(self, reason: str, *, is_unwritten: bool = False) -> None:
@@ -81,7 +81,7 @@ def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) ->
     if not place.is_empty and not doubt:
         try:
             return _open_as_it_is(place, group_id, base_op)
-        except _Refused as error:
+        except _InvalidDatabase as error:
             doubt, is_unwritten = str(error), error.is_unwritten
         except sqlite3.DatabaseError as error:
             check_schema_error(place.name, error)
@@ -144,12 +144,12 @@ def _check_file(place: DatabaseLocation) -> None:
                 alone_op = read_state(connection).applied_op
             else:
                 file_op = _file_op(connection)
-    except (_Refused, sqlite3.Error) as error:
+    except (_InvalidDatabase, sqlite3.Error) as error:
         # Refuse now, because the close of a writing connection would copy the WAL unchecked.
         check_schema_error(place.name, error)
         return  # Power was lost while the WAL was copied into the file; the WAL has everything.
     if alone_op < file_op:
-        raise _Refused(
+        raise _InvalidDatabase(
             f"it is older than its -wal file: it ends with batch {alone_op}, but batches up to"
             f" {file_op} had been written to it"
         )
@@ -183,18 +183,20 @@ def _check(connection: sqlite3.Connection, group_id: bytes, base_op: int) -> Sto
     (application,) = connection.execute("PRAGMA application_id").fetchone()
     (version,) = connection.execute("PRAGMA user_version").fetchone()
     if application != APPLICATION_ID:
-        raise _Refused("it is not a Fusee run store")
+        raise _InvalidDatabase("it is not a Fusee run store")
     if version != SCHEMA_VERSION:
-        raise _Refused(f"its schema has version {version}, this build reads {SCHEMA_VERSION}")
+        raise _InvalidDatabase(
+            f"its schema has version {version}, this build reads {SCHEMA_VERSION}"
+        )
     state = read_state(connection)
     if state.group_id != group_id:
-        raise _Refused(
+        raise _InvalidDatabase(
             f"it belongs to group {state.group_id.hex()}, but the log belongs to group"
             f" {group_id.hex()}"
         )
     if state.applied_op < base_op:
         reason = f"it is older than the log, and ends with batch {state.applied_op}"
-        raise _Refused(reason, is_unwritten=state.applied_op == 0)
+        raise _InvalidDatabase(reason, is_unwritten=state.applied_op == 0)
     return state
 
 
@@ -202,11 +204,11 @@ def read_state(connection: sqlite3.Connection) -> StoreState:
     """Read a database's state row. Raises if it is missing or damaged."""
     found = connection.execute("SELECT value, checksum FROM state").fetchone()
     if found is None:
-        raise _Refused("its state row is missing")
+        raise _InvalidDatabase("its state row is missing")
     try:
         state = _decode_state(found[0])
     except (msgspec.MsgspecError, TypeError) as error:
-        raise _Refused(f"its state row is damaged ({error})") from None
+        raise _InvalidDatabase(f"its state row is damaged ({error})") from None
     if checksum_of(digest_of(state)) != found[1]:
-        raise _Refused("its state row is damaged")
+        raise _InvalidDatabase("its state row is damaged")
     return state

@@ -148,13 +148,13 @@ class Operator:
     async def _run_command(self, machine: Machine, is_sure: bool) -> bool:
         """Do as `fusee cluster replace`; return whether it says that it is done."""
         target = self._target()
-        view = target.judged(await ask_group(target.seeds))
+        view = target.evaluate(await ask_group(target.seeds))
         if view is None:
             return False
         timeout_s = self._random.choice(TIMEOUTS_S)
         try:
             member, epoch = await take_in(
-                target.of(view), view, machine.name, machine.address, is_sure, timeout_s
+                target.pinned_to(view), view, machine.name, machine.address, is_sure, timeout_s
             )
         except (CannotJoin, CommandFailed, NoAnswer):
             machine.marks.hit("replace:again")

@@ -64,9 +64,10 @@ OF_A_GROUP = {
     "commit_op": "fusee_log_commit_op",
     "replicas": "fusee_group_replicas",
     "runs": "fusee_runs_open",
-    "newcomers": "fusee_learner_lag_ops",
+    "joining_replicas": "fusee_learner_lag_ops",
 } | dict.fromkeys(
-    ("reasons", "answering", "seen_at_us", "seen_through", "strays", "planned"), OF_WHO_ASKS
+    ("reasons", "answering", "seen_at_us", "seen_through", "foreign_replicas", "planned"),
+    OF_WHO_ASKS,
 )
 REASONS = {
     ReasonCode.REPLICA_UNREACHABLE: ("fusee_peer_connected", {}),

@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from fusee.admin.messages import AskRun, Shown
+from fusee.admin.messages import AskRun, RunReply
 from fusee.admin.socket.client import NoOwner, OwnerClient
 from tests.support import dev_shop as shop
 from tests.support.owners import live
@@ -120,7 +120,7 @@ def test_after_sigkill_the_files_are_read_past_the_stale_socket(start_fusee, fus
     assert len(json.loads(listed.stdout)["runs"]) == 3
     assert signalled.exit_code == 0
     with live(shop_dir), OwnerClient.connect(shop_dir, 300) as owner:
-        assert isinstance(owner.ask(AskRun("order-1")), Shown)
+        assert isinstance(owner.ask(AskRun("order-1")), RunReply)
 
 
 FORKS = """

@@ -108,7 +108,7 @@ def scrubbed(connection):
     clock = SimpleNamespace(monotonic_ns=count(step=10**9).__next__)
     scrubbing = StoreScrubber(connection, clock, no_pause, found.append)
     for _ in range(3):
-        scrubbing.look()
+        scrubbing.step()
     return bool(found)
 
 

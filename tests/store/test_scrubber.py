@@ -9,7 +9,7 @@ import pytest
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection.fold import no_pause
 from fusee.record.attributes import Attribute, AttributeKind
-from fusee.store.scrubber import BYTES_MAX, LOOK_S, PASS_S, ROWS, StoreScrubber
+from fusee.store.scrubber import BYTES_MAX, PASS_S, ROWS, STEP_S, StoreScrubber
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -58,8 +58,8 @@ class Scrubbed:
 
     def look(self, times: int) -> None:
         for _ in range(times):
-            self.scrubbing.look()
-            self.now_ns += int(LOOK_S * 1e9)
+            self.scrubbing.step()
+            self.now_ns += int(STEP_S * 1e9)
 
 
 @pytest.mark.parametrize(
@@ -93,10 +93,10 @@ def test_a_sound_store_is_read_piece_by_piece_and_then_not_for_an_hour() -> None
 
     store.connection.set_trace_callback(note)
 
-    store.scrubbing.look()
-    store.scrubbing.look()
+    store.scrubbing.step()
+    store.scrubbing.step()
     assert len(pieces) == 1
-    store.look(int(PASS_S / LOOK_S))
+    store.look(int(PASS_S / STEP_S))
     # Two end early behind a large journal, and the last one finds nothing.
     assert len(pieces) == 5
     store.look(60)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from fusee.base.limits import TRAIL_MARKS_MAX
+from fusee.base.limits import LAG_SAMPLES_MAX
 
 MS = 1_000_000
 
@@ -24,7 +24,7 @@ class ApplyLagTracker:
         self._marks: deque[tuple[int, int]] = deque()
         self._has_caught_up = False
 
-    def look(self, taken_op: int, committed_op: int | None, now_ns: int) -> float | None:
+    def sample(self, taken_op: int, committed_op: int | None, now_ns: int) -> float | None:
         """Take a sample and return the lag in ms, or None until the engine has caught up once.
 
         `committed_op` is None while the commit position is unknown. The lag is never overestimated,
@@ -37,7 +37,7 @@ class ApplyLagTracker:
         if committed_op is not None:
             if committed_op <= taken_op:
                 self._has_caught_up = True
-            elif len(marks) < TRAIL_MARKS_MAX and (not marks or marks[-1][0] < committed_op):
+            elif len(marks) < LAG_SAMPLES_MAX and (not marks or marks[-1][0] < committed_op):
                 marks.append((committed_op, now_ns))
         if not self._has_caught_up:
             return None

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 class HealthApp:
     """Serves the health of one engine, from before it is opened until after it is closed."""
 
-    def __init__(self, look: Callable[[], Vitals]) -> None:
-        self._look = look
+    def __init__(self, read_vitals: Callable[[], Vitals]) -> None:
+        self._read_vitals = read_vitals
 
     async def __call__(
         self,
@@ -40,7 +40,7 @@ class HealthApp:
             raise ValueError(f"engine.health answers HTTP, not {scope['type']!r}")
         if scope["method"] in METHODS:
             name = scope["path"].rpartition("/")[2]
-            page = page_of(name, scope["query_string"].decode("latin-1"), self._look())
+            page = page_of(name, scope["query_string"].decode("latin-1"), self._read_vitals())
         else:
             page = text_page(405, WRONG_METHOD)
         await send({"type": "http.response.start", "status": page.code, "headers": page.headers()})

@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
     from fusee.admin.health.checks import Vitals
 
-LOOK_S = 1.0
+SAMPLE_S = 1.0
 """How often the engine is sampled without a request, to learn when a lag or a stall began."""
-PATIENCE_S = 5.0
+REQUEST_TIMEOUT_S = 5.0
 """How long a client may take to send its request and read the response."""
 CLOSE_S = 2.0
 
@@ -36,8 +36,8 @@ CLOSE_S = 2.0
 class HealthServer:
     """Serves the health pages until it is closed. The callback runs only on its thread."""
 
-    def __init__(self, look: Callable[[], Vitals]) -> None:
-        self._look = look
+    def __init__(self, read_vitals: Callable[[], Vitals]) -> None:
+        self._read_vitals = read_vitals
         self._loop = asyncio.new_event_loop()
         self._is_over = asyncio.Event()
         # True once it has been answered; oldest first.
@@ -77,14 +77,14 @@ class HealthServer:
             listener.close()
 
     async def _serve(self, listener: socket.socket) -> None:
-        self._look_on()
+        self._sample_periodically()
         server = await asyncio.start_server(self._take, sock=listener, limit=HEAD_BYTES_MAX)
         await self._is_over.wait()
         server.close()  # The runner cancels the remaining tasks.
 
-    def _look_on(self) -> None:
-        self._loop.call_later(LOOK_S, self._look_on)
-        self._look()
+    def _sample_periodically(self) -> None:
+        self._loop.call_later(SAMPLE_S, self._sample_periodically)
+        self._read_vitals()
 
     def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # Create the task here: some Python versions log an error when a task that the server
@@ -94,9 +94,9 @@ class HealthServer:
         task.add_done_callback(lambda ended: self._answering.pop(ended).close())
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._let_in(writer)
+        self._admit(writer)
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 self._say(writer, await self._answer_to(reader))
                 await writer.drain()
         except BadHead as bad:
@@ -112,7 +112,7 @@ class HealthServer:
         finally:
             self._open.pop(writer, None)
 
-    def _let_in(self, writer: asyncio.StreamWriter) -> None:
+    def _admit(self, writer: asyncio.StreamWriter) -> None:
         self._open[writer] = False
         if len(self._open) > HEALTH_CONNECTIONS_MAX:
             # Drop the oldest idle connection. A probe sends its request at once, and idle clients
@@ -137,6 +137,6 @@ class HealthServer:
             request = read_head(await reader.readuntil(HEAD_END))
         except asyncio.LimitOverrunError:
             raise BadHead(431, f"more than {HEAD_BYTES_MAX} bytes of headers") from None
-        vitals = replace(self._look(), refused=dict(self._refused))
+        vitals = replace(self._read_vitals(), refused=dict(self._refused))
         page = page_of(request.name, request.query, vitals)
         return write_answer(page, is_head=request.is_head)

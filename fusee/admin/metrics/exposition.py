@@ -29,7 +29,7 @@ _PROCESS = ProcessCollector(registry=None)
 """Created once: it reads the boot time, which drifts with the clock and would mimic a restart."""
 
 
-class _Look(Collector):
+class _VitalsCollector(Collector):
     """Collects the metrics of one snapshot of a replica."""
 
     def __init__(self, vitals: Vitals) -> None:
@@ -75,5 +75,5 @@ def _buckets(histogram: Histogram) -> list[tuple[str, float]]:
 def exposition_of(vitals: Vitals) -> bytes:
     """Return the text of a scrape."""
     registry = CollectorRegistry()
-    registry.register(_Look(vitals))
+    registry.register(_VitalsCollector(vitals))
     return generate_latest(registry)

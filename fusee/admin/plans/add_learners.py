@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     Ask = Callable[[Question], Awaitable[Answer]]
     """Sends a request to the new replica."""
 
-_COMES_TO_NOTHING = (RequestRefusalReason.NOT_LEADING, RequestRefusalReason.OTHER_EPOCH)
+_RETRIED = (RequestRefusalReason.NOT_LEADING, RequestRefusalReason.OTHER_EPOCH)
 """Refusals after which the command polls the group and retries."""
 
 
@@ -73,7 +73,7 @@ def check_new(view: GroupView, new: StatusReply, slots: range) -> None:
         )
 
 
-def check_apart(replicas: Sequence[ReplicaView | StatusReply]) -> None:
+def check_unique(replicas: Sequence[ReplicaView | StatusReply]) -> None:
     """Check that names and addresses are unique, before any reservation. Raises `CannotJoin`."""
     for what in ("name", "address"):
         values = [getattr(one, what) for one in replicas]
@@ -111,7 +111,7 @@ def epoch_of(answer: Answer) -> int | None:
     """
     if isinstance(answer, Replaced):
         return answer.epoch
-    if isinstance(answer, RequestRefusal) and answer.reason in _COMES_TO_NOTHING:
+    if isinstance(answer, RequestRefusal) and answer.reason in _RETRIED:
         return None
     if isinstance(answer, RequestRefusal) and answer.reason == RequestRefusalReason.NOT_NEAR:
         raise JoinTimeout(answer.text)

@@ -34,7 +34,7 @@ class FailoverPlan(msgspec.Struct, frozen=True):
     """The primary's last durable op at planning time. A quorum must hold it at the end."""
 
 
-def plan_move(view: GroupView, to: str | None) -> FailoverPlan:
+def plan_failover(view: GroupView, to: str | None) -> FailoverPlan:
     """Choose the primary's successor. Raises `FailoverRefused` with each candidate's state."""
     leader = view.primary
     if leader is None:
@@ -72,7 +72,7 @@ def lines_of(candidates: tuple[Candidate, ...]) -> list[str]:
     ]
 
 
-def who_suspects(view: GroupView) -> list[ReplicaView]:
+def view_change_targets(view: GroupView) -> list[ReplicaView]:
     """Return the replicas that must leave the view of a primary that does not answer.
 
     Raises `FailoverRefused` if a primary answers, or if there is no quorum to elect another.

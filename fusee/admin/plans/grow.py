@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.plans.add_learners import CannotJoin, check_apart, check_new, joined_as
+from fusee.admin.plans.add_learners import CannotJoin, check_new, check_unique, joined_as
 from fusee.vr.quorum import GROUP_SIZES
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def slots_of(view: GroupView, new: Sequence[StatusReply]) -> list[int]:
     slots = range(count, next_size)
     for said in new:
         check_new(view, said, slots)
-    check_apart([*view.replicas, *new])
+    check_unique([*view.replicas, *new])
     taken = {said.slot for said in new if said.group_id}
     free = iter([slot for slot in slots if slot not in taken])
     found = [said.slot if said.group_id else next(free, -1) for said in new]

@@ -30,7 +30,7 @@ from fusee.wire.admin_messages import (
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping, Sequence
 
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
     from fusee.wire.admin_messages import Answer, Question, StatusReply
 
     Ask = Callable[[str, Question], Awaitable[Answer]]
@@ -80,26 +80,26 @@ class InitPlan(msgspec.Struct, frozen=True):
 
 
 def plan_founding(
-    seeds: Sequence[str], asked: Sequence[Asked], fresh_id: bytes, log_of: str | None = None
+    seeds: Sequence[str], asked: Sequence[PollResult], fresh_id: bytes, log_of: str | None = None
 ) -> InitPlan:
     """Plan the creation of a group. Raises `InitRefused`, before anything is changed.
 
     `seeds` are the replicas' addresses in slot order. `fresh_id` becomes the group's ID unless a
     replica is already reserved. `log_of` names the replica whose log the group starts with.
     """
-    heard = _all_heard(seeds, asked)
-    standings = [one.standing for one in heard]
-    _check_alike(standings)
-    _check_log(standings, log_of)
-    founded = [one for one in standings if one.members]
-    ids = {one.group_id for one in standings if one.group_id}
+    heard = _require_replies(seeds, asked)
+    reports = [one.report for one in heard]
+    _check_alike(reports)
+    _check_log(reports, log_of)
+    founded = [one for one in reports if one.members]
+    ids = {one.group_id for one in reports if one.group_id}
     if len(ids) > 1:
-        told = ", ".join(f"{one.name}: {one.group_id.hex() or 'none'}" for one in standings)
+        told = ", ".join(f"{one.name}: {one.group_id.hex() or 'none'}" for one in reports)
         raise InitRefused(
             f"the replicas belong to, or are reserved for, more than one group ({told}). To"
             " release those that are only reserved: fusee cluster init --abort"
         )
-    for one in standings:
+    for one in reports:
         if founded and not one.group_id:
             has_slot = any(member.name == one.name for member in founded[0].members)
             advice = (
@@ -113,26 +113,26 @@ def plan_founding(
                 f" {founded[0].group_id.hex()}: {advice}"
             )
     table = founded[0].members if founded else ()
-    if table and {member.incarnation for member in table} != {one.incarnation for one in standings}:
+    if table and {member.incarnation for member in table} != {one.incarnation for one in reports}:
         raise InitRefused(
             "the group already exists with different members; see: fusee cluster members"
         )
-    _check_unfinished(standings)
-    places = _places(heard)
+    _check_unfinished(reports)
+    places = _assign_slots(heard)
     group_id = ids.pop() if ids else fresh_id
-    return InitPlan(standings[0].cluster, group_id, places, table, _format_level(standings))
+    return InitPlan(reports[0].cluster, group_id, places, table, _format_level(reports))
 
 
-def _format_level(standings: Sequence[StatusReply]) -> int:
+def _format_level(reports: Sequence[StatusReply]) -> int:
     """Return the newest level that all replicas read, or the level of an interrupted init."""
-    oldest = min(standings, key=lambda one: one.readable_level)
-    ahead = max(standings, key=lambda one: one.format_level)
+    oldest = min(reports, key=lambda one: one.readable_level)
+    ahead = max(reports, key=lambda one: one.format_level)
     if ahead.format_level > oldest.readable_level:
         raise InitRefused(
             f"the directory of {ahead.name} is at format level {ahead.format_level}, and"
             f" {oldest.name} reads only level {oldest.readable_level}: upgrade Fusee on it"
         )
-    return ahead.format_level if any(one.members for one in standings) else oldest.readable_level
+    return ahead.format_level if any(one.members for one in reports) else oldest.readable_level
 
 
 def may_finish(slot: int, epoch: int) -> bool:
@@ -179,22 +179,22 @@ def refused(answer: Answer) -> InitRefused:
     return InitRefused(f"{text}. Fix that and repeat the command; it resumes where it stopped")
 
 
-def plan_abort(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
+def plan_abort(seeds: Sequence[str], asked: Sequence[PollResult]) -> list[Reply]:
     """Return the replicas whose reservation is to be released. Raises `InitRefused`."""
-    heard = _all_heard(seeds, asked)
-    ids = {one.standing.group_id for one in heard}
+    heard = _require_replies(seeds, asked)
+    ids = {one.report.group_id for one in heard}
     for one in asked:
-        if isinstance(one, Reply) and one.standing.members and one.standing.group_id in ids:
+        if isinstance(one, Reply) and one.report.members and one.report.group_id in ids:
             raise InitRefused(
-                f"{one.standing.name} has already joined the group, so the init cannot be undone:"
+                f"{one.report.name} has already joined the group, so the init cannot be undone:"
                 " finish it with fusee cluster init"
             )
     # A replica that does not answer may have joined, and would wait forever for the released ones.
-    _all_heard([address for one in heard for address in one.standing.named], asked)
-    return [one for one in heard if one.standing.group_id and not one.standing.has_log]
+    _require_replies([address for one in heard for address in one.report.named], asked)
+    return [one for one in heard if one.report.group_id and not one.report.has_log]
 
 
-def _all_heard(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
+def _require_replies(seeds: Sequence[str], asked: Sequence[PollResult]) -> list[Reply]:
     """Return the seeds' replies in order. Raises `InitRefused` if one is missing."""
     by_address = {one.address: one for one in asked}
     heard: list[Reply] = []
@@ -206,37 +206,37 @@ def _all_heard(seeds: Sequence[str], asked: Sequence[Asked]) -> list[Reply]:
     return heard
 
 
-def _check_alike(standings: Sequence[StatusReply]) -> None:
+def _check_alike(reports: Sequence[StatusReply]) -> None:
     """Check the group's size, its cluster name, and that no two replicas are the same."""
-    if len(standings) not in GROUP_SIZES:
+    if len(reports) not in GROUP_SIZES:
         raise InitRefused(
-            f"a group has one, three or five replicas, not {len(standings)}: give --seed for each"
+            f"a group has one, three or five replicas, not {len(reports)}: give --seed for each"
         )
-    for one in standings:
-        if one.named and len(one.named) != len(standings):
+    for one in reports:
+        if one.named and len(one.named) != len(reports):
             raise InitRefused(
                 f"the configuration of {one.name} names {len(one.named)} replicas"
-                f" ({', '.join(one.named)}), not {len(standings)}: give --seed for each"
+                f" ({', '.join(one.named)}), not {len(reports)}: give --seed for each"
             )
-    clusters = {one.cluster for one in standings}
+    clusters = {one.cluster for one in reports}
     if len(clusters) > 1:
         raise InitRefused(
             f"the replicas belong to different clusters: {', '.join(sorted(clusters))}"
         )
     for what in ("name", "address"):
-        values = [getattr(one, what) for one in standings]
+        values = [getattr(one, what) for one in reports]
         twice = next((value for value in values if values.count(value) > 1), None)
         if twice is not None:
             raise InitRefused(f"two replicas have the {what} {twice}")
-    for one in standings:
+    for one in reports:
         if not one.members and one.status != ReplicaCondition.BLANK:
             raise InitRefused(f"{one.name} is in status {one.status}: try again in a moment")
 
 
-def _check_unfinished(standings: Sequence[StatusReply]) -> None:
+def _check_unfinished(reports: Sequence[StatusReply]) -> None:
     """Refuse a replica that may be a former member with only its reservation left (L-1)."""
-    epoch = max((one.epoch for one in standings if one.members), default=0)
-    for one in standings:
+    epoch = max((one.epoch for one in reports if one.members), default=0)
+    for one in reports:
         if epoch and not one.members and not may_finish(one.slot, epoch):
             raise InitRefused(
                 f"{one.name} may be a former member that lost its data: start it on a completely"
@@ -244,27 +244,27 @@ def _check_unfinished(standings: Sequence[StatusReply]) -> None:
             )
 
 
-def _check_log(standings: Sequence[StatusReply], log_of: str | None) -> None:
+def _check_log(reports: Sequence[StatusReply], log_of: str | None) -> None:
     """Check that only the replica that `--from` names has a log."""
-    for one in standings:
+    for one in reports:
         if one.has_log and one.name != log_of:
             raise InitRefused(
                 f"{one.name} has the log of a standalone engine. To start the group with that log:"
                 f" fusee cluster init --from {one.name}. Otherwise give it an empty directory"
             )
     if log_of is not None and not any(
-        one.name == log_of and (one.has_log or one.members) for one in standings
+        one.name == log_of and (one.has_log or one.members) for one in reports
     ):
         raise InitRefused(f"{log_of} has no log that the group could start with")
 
 
-def _places(heard: Sequence[Reply]) -> tuple[SlotAssignment, ...]:
+def _assign_slots(heard: Sequence[Reply]) -> tuple[SlotAssignment, ...]:
     """Give each replica its reserved slot, or else the next free one in seed order."""
-    taken = {one.standing.slot for one in heard if one.standing.group_id}
+    taken = {one.report.slot for one in heard if one.report.group_id}
     free = iter([slot for slot in range(len(heard)) if slot not in taken])
     places: list[SlotAssignment] = []
     for one in heard:
-        said = one.standing
+        said = one.report
         slot = said.slot if said.group_id else next(free, -1)
         places.append(SlotAssignment(slot, said.name, said.address, one.address))
     places.sort(key=lambda place: place.slot)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.group_view import NO_PART
+from fusee.admin.status.group_view import NON_VOTING
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.log.superblock import Role
 from fusee.vr.quorum import quorum_size
@@ -19,7 +19,7 @@ from fusee.vr.quorum import quorum_size
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
     from fusee.io.wal.read_only import ReadOnlyLog
     from fusee.log.superblock import Member, Superblock
     from fusee.wire.admin_messages import StatusReply
@@ -54,7 +54,7 @@ class RecoveryPlan(msgspec.Struct, frozen=True):
     """For each member whose directory was not given, what was found at its address."""
 
 
-def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> RecoveryPlan:
+def plan_recovery(remains: Mapping[str, ReadOnlyLog], asked: Sequence[PollResult]) -> RecoveryPlan:
     """Plan a recovery from `remains`, the group's surviving directories by path.
 
     Raises `CannotRecover`.
@@ -77,14 +77,14 @@ def look_ahead(remains: Mapping[str, ReadOnlyLog], asked: Sequence[Asked]) -> Re
             raise CannotRecover(
                 f"a member may be running, but its status cannot be read: {address.text}"
             )
-    heard = [one.standing for one in asked if isinstance(one, Reply)]
+    heard = [one.report for one in asked if isinstance(one, Reply)]
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
     others = [one for path, one in remains.items() if path != best]
     last_op = log.last_op(others)
     # The newest member table may be in a different directory than the newest log.
     latest = max((one.superblock for one in (log, *others)), key=lambda one: one.epoch)
     # A committed batch that no replica can read blocks a group forever, even with a quorum.
-    if last_op >= log.commit_op or any(one.status not in NO_PART for one in ours):
+    if last_op >= log.commit_op or any(one.status not in NON_VOTING for one in ours):
         _check_lost(latest, remains.values(), ours)
     for one in ours:
         if (one.epoch, one.log_view, one.durable_op) > log.rank:
@@ -125,7 +125,7 @@ def _check_lost(
         table = newest.members
     superblocks = [one.superblock for one in remains]
     there = {one.incarnation for one in superblocks if one.role is not Role.BARRED}
-    there |= {one.incarnation for one in ours if one.status not in NO_PART}
+    there |= {one.incarnation for one in ours if one.status not in NON_VOTING}
     names = [one.name for one in table if one.incarnation in there]
     if len(names) >= quorum_size(len(table)):
         raise CannotRecover(
@@ -136,7 +136,7 @@ def _check_lost(
 
 
 def _missing(
-    table: Sequence[Member], remains: Collection[ReadOnlyLog], asked: Sequence[Asked]
+    table: Sequence[Member], remains: Collection[ReadOnlyLog], asked: Sequence[PollResult]
 ) -> Iterator[str]:
     """For each member whose directory is not given, say what was found at its address."""
     there = {one.superblock.incarnation for one in remains}
@@ -147,7 +147,7 @@ def _missing(
             continue
         if isinstance(one, NoReply):
             yield f"{member.name}: {one.text}"
-        elif one.standing.incarnation == member.incarnation:
+        elif one.report.incarnation == member.incarnation:
             yield f"{member.name}: it is still running in the old group: stop it"
         else:
             yield f"{member.name}: a replica with a different directory answers at {one.address}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.plans.add_learners import CannotJoin, check_apart, check_new, joined_as
+from fusee.admin.plans.add_learners import CannotJoin, check_new, check_unique, joined_as
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, ReplicaView
@@ -30,13 +30,13 @@ def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: b
             f"{old.name} is the only replica and holds the only copy of the data: first add"
             " replicas with fusee cluster grow"
         )
-    if old.does_its_part and not is_sure:
+    if old.is_active and not is_sure:
         raise CannotJoin(
             f"{old.name} answers and is an active member. To replace it anyway, add --yes, and"
             " never start it on its old directory again"
         )
     check_new(view, new, range(old.slot, old.slot + 1))
-    check_apart([new if one.slot == old.slot else one for one in view.replicas])
+    check_unique([new if one.slot == old.slot else one for one in view.replicas])
 
 
 def check_again(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.group_view import NO_PART
+from fusee.admin.status.group_view import NON_VOTING
 from fusee.admin.status.replies import Reply
 from fusee.wire.admin_messages import GiveUp
 
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
 
 
 class CannotDecide(Exception):
     """No batch was dropped. The message says why, and what to do."""
 
 
-class OpenBatch(msgspec.Struct, frozen=True):
+class UnreadableBatch(msgspec.Struct, frozen=True):
     """The unreadable batch that blocks the next view."""
 
     op: int
@@ -38,15 +38,15 @@ class OpenBatch(msgspec.Struct, frozen=True):
     """The members that do not answer, and may hold the batch."""
 
 
-def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
+def find_unreadable_batch(view: GroupView, asked: Sequence[PollResult]) -> UnreadableBatch | None:
     """Return the batch that awaits an operator's decision, or None if no replica reports one.
 
     Raises `CannotDecide` if a member answers but has not yet reported whether it holds the batch.
     """
     if view.primary is not None:
         return None
-    standings = [one.standing for one in asked if isinstance(one, Reply)]
-    ours = [one for one in standings if one.group_id == view.group_id and one.undecided is not None]
+    reports = [one.report for one in asked if isinstance(one, Reply)]
+    ours = [one for one in reports if one.group_id == view.group_id and one.undecided is not None]
     if not ours:
         return None
     newest = max(ours, key=lambda one: one.view)
@@ -54,12 +54,12 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
     found = newest.undecided
     said = {opinion.slot: opinion.says for opinion in found.opinions}
     for one in view.replicas:
-        if one.is_reachable and one.status not in NO_PART and one.slot not in said:
+        if one.is_reachable and one.status not in NON_VOTING and one.slot not in said:
             raise CannotDecide(
                 f"{one.name} answers, but has not yet reported whether it has op {found.op:,}. It"
                 f" is in status {one.status}: try again in a moment"
             )
-    return OpenBatch(
+    return UnreadableBatch(
         found.op,
         found.hash,
         max(max(one.head_op, one.undecided.doubt_op) for one in ours if one.undecided),
@@ -68,7 +68,7 @@ def find_open(view: GroupView, asked: Sequence[Asked]) -> OpenBatch | None:
     )
 
 
-def question_of(view: GroupView, found: OpenBatch) -> GiveUp:
+def question_of(view: GroupView, found: UnreadableBatch) -> GiveUp:
     """Return the request that tells a member to drop the batch."""
     return GiveUp(view.group_id, found.op, found.hash)
 
@@ -84,7 +84,7 @@ class DecisionOutcome(msgspec.Struct, frozen=True):
     """The members that were absent and do not follow the new primary."""
 
 
-def outcome_of(found: OpenBatch, now: GroupView, since_ms: float) -> DecisionOutcome:
+def outcome_of(found: UnreadableBatch, now: GroupView, since_ms: float) -> DecisionOutcome:
     """Work out what became of a batch that blocked the group `since_ms` ago.
 
     A log that reaches the op proves nothing: the new view may have put another batch there.
@@ -94,12 +94,12 @@ def outcome_of(found: OpenBatch, now: GroupView, since_ms: float) -> DecisionOut
     back = tuple(one.name for one in silent if _was_heard(one, since_ms))
     # A primary reports itself as leading only after all inherited batches are committed.
     is_shorter = (now.commit_op or 0) < found.op
-    away = tuple(one.name for one in silent if not one.does_its_part)
+    away = tuple(one.name for one in silent if not one.is_active)
     return DecisionOutcome(is_shorter or not back, back, away)
 
 
 def _was_heard(replica: ReplicaView, since_ms: float) -> bool:
     if replica.is_reachable:
-        return replica.status not in NO_PART
+        return replica.status not in NON_VOTING
     known = replica.last_known
     return known is not None and known.age_ms is not None and known.age_ms <= since_ms

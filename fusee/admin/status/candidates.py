@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.connectivity import together
+from fusee.admin.status.connectivity import largest_connected_set
 from fusee.admin.status.group_view import ReplicaRole
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
@@ -56,7 +56,7 @@ def _candidate(replica: ReplicaView) -> Candidate:
     return Candidate(replica, why_not or text, why_not)
 
 
-class Loss(msgspec.Struct, frozen=True):
+class LossImpact(msgspec.Struct, frozen=True):
     """Whether a group keeps its quorum without one replica, with an explanation."""
 
     is_bearable: bool
@@ -65,25 +65,25 @@ class Loss(msgspec.Struct, frozen=True):
     """The replica is the primary, so it should hand over first."""
 
 
-def loss_of(view: GroupView, name: str) -> Loss | None:
+def loss_of(view: GroupView, name: str) -> LossImpact | None:
     """Return the effect of losing a replica now, or None if no member has this name."""
     lost = view.named(name)
     if lost is None:
         return None
     if view.primary is None:
-        return Loss(False, f"nothing commits now: {view.reasons[0].text}", False)
+        return LossImpact(False, f"nothing commits now: {view.reasons[0].text}", False)
     there = [one for one in view.replicas if one.keeps_up and one is not lost]
     # A drained replica may be stopped at any moment, so it does not count (AD-7).
-    staying = [one for one in there if one.can_go_on and "drained" not in one.flags]
-    left = together(staying)
+    staying = [one for one in there if one.counts_after_loss and "drained" not in one.flags]
+    left = largest_connected_set(staying)
     leaving = [f"{one.name} is drained" for one in there if "drained" in one.flags]
     apart = [f"{one.name} is not connected to {left[0].name}" for one in staying if one not in left]
-    repairing = [f"{one.name} is repairing its log" for one in there if not one.can_go_on]
+    repairing = [f"{one.name} is repairing its log" for one in there if not one.counts_after_loss]
     names = ", ".join(one.name for one in left) or "none"
     who = "; ".join([names, *leaving, *repairing, *apart])
     said = f"{len(left)} of {len(view.replicas)} would remain ({who})"
     if len(left) < view.quorum:
-        return Loss(
+        return LossImpact(
             False, f"{said}, and {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY
         )
-    return Loss(True, f"{said}; {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY)
+    return LossImpact(True, f"{said}; {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY)

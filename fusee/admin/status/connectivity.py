@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from fusee.admin.status.replies import Reply
 
 
-def with_links(
+def with_connectivity(
     replicas: Sequence[ReplicaView], by_slot: Mapping[int, Reply]
 ) -> tuple[ReplicaView, ...]:
     """Return the members, with each backup's `unconnected` field filled in."""
-    names = {one.slot: one.name for one in replicas if one.does_its_part}
+    names = {one.slot: one.name for one in replicas if one.is_active}
 
     def missed_by(slot: int) -> tuple[str, ...]:
-        peers = [peer for peer in by_slot[slot].standing.peers if peer.slot in names]
+        peers = [peer for peer in by_slot[slot].report.peers if peer.slot in names]
         return tuple(names[peer.slot] for peer in peers if not peer.is_connected)
 
     return tuple(
@@ -36,7 +36,7 @@ def with_links(
     )
 
 
-def together(replicas: Sequence[ReplicaView]) -> list[ReplicaView]:
+def largest_connected_set(replicas: Sequence[ReplicaView]) -> list[ReplicaView]:
     """Return the largest set of replicas that one of them can reach, with that one first."""
     led = [
         [one, *(other for other in replicas if other is not one and _are_linked(one, other))]
@@ -51,8 +51,8 @@ def _are_linked(one: ReplicaView, other: ReplicaView) -> bool:
 
 def spare_of(replicas: Sequence[ReplicaView], quorum: int) -> int:
     """Return how many members the group can lose, whichever they are."""
-    there = [one for one in replicas if one.can_go_on]
+    there = [one for one in replicas if one.counts_after_loss]
     return sum(
-        all(len(together(left)) >= quorum for left in combinations(there, count))
+        all(len(largest_connected_set(left)) >= quorum for left in combinations(there, count))
         for count in range(quorum, len(there))
     )

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.connectivity import spare_of, with_links
+from fusee.admin.status.connectivity import spare_of, with_connectivity
 from fusee.admin.status.degradation import reason_of
 from fusee.admin.status.follower_lag import as_backup
 from fusee.admin.status.group_view import (
@@ -30,8 +30,8 @@ from fusee.admin.status.group_view import (
     State,
     flags_of,
 )
-from fusee.admin.status.learners import as_blank, is_to_join, newcomers_of
-from fusee.admin.status.replies import Asked, NoReply, Reply, group_of
+from fusee.admin.status.learners import as_blank, is_joining, learners_of
+from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition
@@ -53,7 +53,7 @@ class _Answers(msgspec.Struct, frozen=True):
     """The member with the highest epoch and view."""
     by_slot: dict[int, Reply]
     """Members that answered."""
-    others: tuple[Asked, ...]
+    others: tuple[PollResult, ...]
     """The results from all other addresses."""
 
     @property
@@ -62,22 +62,22 @@ class _Answers(msgspec.Struct, frozen=True):
 
     def normal_in(self, view: int) -> int:
         """Return how many members answered that they are normal in a view."""
-        return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.standing, view))
+        return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.report, view))
 
     def silence_ms(self, slot: int) -> int | None:
         """Return how long ago any responding member last heard from the member in `slot`."""
-        peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
+        peers = [peer for heard in self.by_slot.values() for peer in heard.report.peers]
         ages_ms = [peer.heard_ms for peer in peers if peer.slot == slot]
         return min((age for age in ages_ms if age is not None), default=None)
 
     def fault_of(self, slot: int) -> str:
         """Return why a member has barred itself, as it reported to any responding member."""
-        peers = [peer for heard in self.by_slot.values() for peer in heard.standing.peers]
+        peers = [peer for heard in self.by_slot.values() for peer in heard.report.peers]
         return next((peer.fault for peer in peers if peer.slot == slot and peer.fault), "")
 
 
 def judge(
-    asked: Sequence[Asked], earlier: Iterable[Reply] = (), group_id: bytes = b""
+    asked: Sequence[PollResult], earlier: Iterable[Reply] = (), group_id: bytes = b""
 ) -> GroupView | None:
     """Return the state of the group `group_id`, or by default of the most common group.
 
@@ -88,21 +88,21 @@ def judge(
         return None
     answers = _sorted(asked, group_id)
     if answers is None:
-        return _not_founded(asked)
+        return _uninitialised_view(asked)
     claims = _claims(answers)
     leader = claims[0] if len(claims) == 1 else None
-    before = {one.standing.incarnation: one for one in earlier}
+    before = {one.report.incarnation: one for one in earlier}
     replicas = tuple(
         _answered(member, answers.by_slot[member.slot], leader)
         if member.slot in answers.by_slot
         else _silent(member, answers, leader, before.get(member.incarnation))
         for member in answers.members
     )
-    replicas = with_links(replicas, answers.by_slot)
+    replicas = with_connectivity(replicas, answers.by_slot)
     reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
     if leader is None:
-        reasons.insert(0, _why_nobody_leads(answers, claims))
-    newest = answers.newest.standing
+        reasons.insert(0, _no_primary_reason(answers, claims))
+    newest = answers.newest.report
     return GroupView(
         cluster=newest.cluster,
         group_id=newest.group_id,
@@ -112,17 +112,17 @@ def judge(
         quorum=answers.quorum,
         answering=len(answers.by_slot),
         spare=spare_of(replicas, answers.quorum),
-        primary=_leader_of(leader.standing) if leader is not None else None,
+        primary=_primary_info(leader.report) if leader is not None else None,
         last_primary=_last_primary(answers) if leader is None else None,
-        confirmed_op=_confirmed_op(leader.standing, answers.quorum) if leader is not None else None,
-        commit_op=max(one.standing.commit_op for one in answers.by_slot.values()),
+        confirmed_op=_confirmed_op(leader.report, answers.quorum) if leader is not None else None,
+        commit_op=max(one.report.commit_op for one in answers.by_slot.values()),
         seen_at_us=answers.newest.at_us,
         seen_through=newest.name,
         replicas=replicas,
-        strays=_strays(answers),
-        format_level=max(one.standing.format_level for one in answers.by_slot.values()),
-        newcomers=newcomers_of(
-            newest, leader.standing if leader is not None else None, answers.others
+        foreign_replicas=_foreign_replicas(answers),
+        format_level=max(one.report.format_level for one in answers.by_slot.values()),
+        joining_replicas=learners_of(
+            newest, leader.report if leader is not None else None, answers.others
         ),
     )
 
@@ -136,31 +136,29 @@ def _state(leader: Reply | None, reasons: Sequence[Reason]) -> State:
 # ---------------------------------------------------------------- members and primary
 
 
-def _sorted(asked: Sequence[Asked], group_id: bytes) -> _Answers | None:
+def _sorted(asked: Sequence[PollResult], group_id: bytes) -> _Answers | None:
     """Separate the members' replies from the rest. Return None if no member answered."""
     meant = group_id or group_of(asked, sorted(one.address for one in asked))
-    founded = [one for one in asked if isinstance(one, Reply) and one.standing.members]
-    ours = [one for one in founded if one.standing.group_id == meant]
+    founded = [one for one in asked if isinstance(one, Reply) and one.report.members]
+    ours = [one for one in founded if one.report.group_id == meant]
     if not ours:
         return None
     # Only members of the newest table speak for the group.
-    latest = max((one.standing for one in ours), key=lambda standing: standing.epoch)
+    latest = max((one.report for one in ours), key=lambda report: report.epoch)
     slots = {member.incarnation: member.slot for member in latest.members}
-    members = [one for one in ours if one.standing.incarnation in slots]
+    members = [one for one in ours if one.report.incarnation in slots]
     if not members:
         return None
     # A member that was asked at two addresses counts once.
-    by_slot = {slots[one.standing.incarnation]: one for one in members}
-    newest = max(by_slot.values(), key=lambda one: (one.standing.epoch, one.standing.view))
+    by_slot = {slots[one.report.incarnation]: one for one in members}
+    newest = max(by_slot.values(), key=lambda one: (one.report.epoch, one.report.view))
     others = tuple(one for one in asked if one not in members)
     return _Answers(latest.epoch, latest.members, newest, by_slot, others)
 
 
-def _is_normal_in(standing: StatusReply, view: int) -> bool:
+def _is_normal_in(report: StatusReply, view: int) -> bool:
     return (
-        standing.status == ReplicaCondition.NORMAL
-        and standing.view == view
-        and not standing.is_abdicated
+        report.status == ReplicaCondition.NORMAL and report.view == view and not report.is_abdicated
     )
 
 
@@ -169,17 +167,17 @@ def _claims(answers: _Answers) -> list[Reply]:
     claims = [
         one
         for one in answers.by_slot.values()
-        if one.standing.is_leading
-        and one.standing.epoch == answers.epoch
-        and _is_normal_in(one.standing, one.standing.view)
-        and answers.normal_in(one.standing.view) >= answers.quorum
+        if one.report.is_leading
+        and one.report.epoch == answers.epoch
+        and _is_normal_in(one.report, one.report.view)
+        and answers.normal_in(one.report.view) >= answers.quorum
     ]
-    view = max((one.standing.view for one in claims), default=0)
-    return [one for one in claims if one.standing.view == view]
+    view = max((one.report.view for one in claims), default=0)
+    return [one for one in claims if one.report.view == view]
 
 
-def _leader_of(standing: StatusReply) -> PrimaryInfo:
-    return PrimaryInfo(standing.name, standing.slot, standing.view, standing.view_since_us)
+def _primary_info(report: StatusReply) -> PrimaryInfo:
+    return PrimaryInfo(report.name, report.slot, report.view, report.view_since_us)
 
 
 def _confirmed_op(leader: StatusReply, quorum: int) -> int:
@@ -190,76 +188,77 @@ def _confirmed_op(leader: StatusReply, quorum: int) -> int:
 
 def _last_primary(answers: _Answers) -> PrimaryInfo | None:
     """Return the primary of the last view in which any responding member was normal."""
-    view = max(one.standing.log_view for one in answers.by_slot.values())
+    view = max(one.report.log_view for one in answers.by_slot.values())
     member = answers.members[view % len(answers.members)]
     is_silent = member.slot not in answers.by_slot
     silent_ms = answers.silence_ms(member.slot) if is_silent else None
     return PrimaryInfo(member.name, member.slot, view, silent_ms=silent_ms) if view else None
 
 
-def _strays(answers: _Answers) -> tuple[ForeignReplica, ...]:
+def _foreign_replicas(answers: _Answers) -> tuple[ForeignReplica, ...]:
     """Return the polled addresses that belong to neither a member nor a learner."""
     table = {member.address for member in answers.members}
     return tuple(
         ForeignReplica(
-            one.address, one.text if isinstance(one, NoReply) else _stranger(one.standing, answers)
+            one.address,
+            one.text if isinstance(one, NoReply) else _describe_foreign(one.report, answers),
         )
         for one in answers.others
-        if one.address not in table and not _is_to_join(one, answers.newest.standing.group_id)
+        if one.address not in table and not _is_joining(one, answers.newest.report.group_id)
     )
 
 
-def _is_to_join(one: Asked, group_id: bytes) -> bool:
-    return isinstance(one, Reply) and is_to_join(one.standing, group_id)
+def _is_joining(one: PollResult, group_id: bytes) -> bool:
+    return isinstance(one, Reply) and is_joining(one.report, group_id)
 
 
-def _stranger(standing: StatusReply, answers: _Answers) -> str:
-    if not standing.members:
-        return f"{standing.name} is blank: it belongs to no group"
-    if standing.group_id != answers.newest.standing.group_id:
-        return f"{standing.name} belongs to group {standing.group_id.hex()[:8]}"
-    return f"this directory of {standing.name} was replaced: stop it once the group has a primary"
+def _describe_foreign(report: StatusReply, answers: _Answers) -> str:
+    if not report.members:
+        return f"{report.name} is blank: it belongs to no group"
+    if report.group_id != answers.newest.report.group_id:
+        return f"{report.name} belongs to group {report.group_id.hex()[:8]}"
+    return f"this directory of {report.name} was replaced: stop it once the group has a primary"
 
 
 # ---------------------------------------------------------------- each member
 
 
 def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView:
-    standing = heard.standing
+    report = heard.report
     found = ReplicaView(
         slot=member.slot,
         name=member.name,
         address=member.address,
         incarnation=member.incarnation,
         role=ReplicaRole.PRIMARY if heard is leader else ReplicaRole.NONE,
-        status=standing.status,
-        view=standing.view,
-        durable_op=standing.durable_op,
-        commit_op=standing.commit_op,
+        status=report.status,
+        view=report.view,
+        durable_op=report.durable_op,
+        commit_op=report.commit_op,
         rtt_us=heard.took_us,
-        version=standing.version,
-        flags=tuple(word for word, holds in flags_of(standing).items() if holds),
-        text=standing.stopped,
-        clock_ms=standing.clock_ms if heard is leader else None,
-        repaired=standing.repaired,
-        repaired_ago_ms=_repaired_ago_ms(standing),
-        refused=standing.refused,
-        silence_ms=standing.silence_ms,
-        quorum_ms=standing.quorum_ms,
-        backoff_ms=standing.backoff_ms,
-        readable_level=standing.readable_level,
+        version=report.version,
+        flags=tuple(word for word, holds in flags_of(report).items() if holds),
+        text=report.stopped,
+        clock_ms=report.clock_ms if heard is leader else None,
+        repaired=report.repaired,
+        repaired_ago_ms=_repaired_ago_ms(report),
+        refused=report.refused,
+        silence_ms=report.silence_ms,
+        quorum_ms=report.quorum_ms,
+        backoff_ms=report.backoff_ms,
+        readable_level=report.readable_level,
     )
-    if leader is None or heard is leader or not _is_normal_in(standing, leader.standing.view):
+    if leader is None or heard is leader or not _is_normal_in(report, leader.report.view):
         return found
-    peer = _peer(leader.standing, member.slot) or PeerReport(member.slot)
-    return as_backup(found, peer, leader.standing.head_op)
+    peer = _peer(leader.report, member.slot) or PeerReport(member.slot)
+    return as_backup(found, peer, leader.report.head_op)
 
 
-def _repaired_ago_ms(standing: StatusReply) -> int | None:
+def _repaired_ago_ms(report: StatusReply) -> int | None:
     """Return the time since the last repair, by the replica's own clock."""
-    if not standing.repaired:
+    if not report.repaired:
         return None
-    return max(0, standing.at_us - standing.repaired_at_us) // 1000
+    return max(0, report.at_us - report.repaired_at_us) // 1000
 
 
 def _peer(leader: StatusReply, slot: int) -> PeerReport | None:
@@ -275,20 +274,22 @@ def _silent(
     )
     there = next((one for one in answers.others if one.address == member.address), None)
     replace = msgspec.structs.replace
-    if isinstance(there, Reply) and not there.standing.members:
-        return as_blank(found, there.standing, answers.epoch)
-    if isinstance(there, Reply) and there.standing.status == ReplicaCondition.LEARNER:
+    if isinstance(there, Reply) and not there.report.members:
+        return as_blank(found, there.report, answers.epoch)
+    if isinstance(there, Reply) and there.report.status == ReplicaCondition.LEARNER:
         return replace(
             found,
             role=ReplicaRole.NONE,
             status=ReplicaCondition.LEARNER,
-            version=there.standing.version,
+            version=there.report.version,
         )
     fault = answers.fault_of(member.slot)
     if fault:
         found = replace(found, trouble=SET_BACK, text=fault)
     elif isinstance(there, Reply):
-        found = replace(found, trouble="other_replica", text=_stranger(there.standing, answers))
+        found = replace(
+            found, trouble="other_replica", text=_describe_foreign(there.report, answers)
+        )
     elif there is not None:
         found = replace(found, trouble=there.trouble, text=there.text)
     else:
@@ -299,11 +300,11 @@ def _silent(
 def _last_known(
     member: Member, answers: _Answers, leader: Reply | None, before: Reply | None
 ) -> LastKnown | None:
-    peer = _peer(leader.standing, member.slot) if leader is not None else None
+    peer = _peer(leader.report, member.slot) if leader is not None else None
     acked_op = peer.durable_op if peer is not None else None
     known = LastKnown(answers.silence_ms(member.slot), durable_op=acked_op)
     if before is not None:
-        said = before.standing
+        said = before.report
         age_ms = max(0, answers.newest.at_us - before.at_us) // 1000
         known = LastKnown(
             age_ms=age_ms if known.age_ms is None else min(age_ms, known.age_ms),
@@ -318,48 +319,48 @@ def _last_known(
 # ---------------------------------------------------------------- the verdict
 
 
-def _why_nobody_leads(answers: _Answers, claims: Sequence[Reply]) -> Reason:
+def _no_primary_reason(answers: _Answers, claims: Sequence[Reply]) -> Reason:
     if claims:
-        who = " and ".join(sorted(claim.standing.name for claim in claims))
-        text = f"{who} are both primary in view {claims[0].standing.view}, which must never happen"
+        who = " and ".join(sorted(claim.report.name for claim in claims))
+        text = f"{who} are both primary in view {claims[0].report.view}, which must never happen"
         return Reason(ReasonCode.TWO_PRIMARIES, text)
     count, size, quorum = len(answers.by_slot), len(answers.members), answers.quorum
     said = f"{count} of {size} {'answers' if count == 1 else 'answer'}"
     if count < quorum:
         return Reason(ReasonCode.NO_QUORUM, f"no quorum ({said}, {quorum} needed)")
     for one in answers.by_slot.values():
-        if one.standing.undecided is not None:
-            text = f"no primary, because no replica can read op {one.standing.undecided.op:,}"
+        if one.report.undecided is not None:
+            text = f"no primary, because no replica can read op {one.report.undecided.op:,}"
             return Reason(ReasonCode.UNDECIDED, text)
     return Reason(
         ReasonCode.NO_PRIMARY, f"no primary ({said}, but no replica has a quorum in its view)"
     )
 
 
-def _not_founded(asked: Sequence[Asked]) -> GroupView:
+def _uninitialised_view(asked: Sequence[PollResult]) -> GroupView:
     """Describe replicas that have no member table yet.
 
     The ID in a standalone engine's directory is not the new group's ID.
     """
     heard = [one for one in asked if isinstance(one, Reply)]
-    first = heard[0].standing
+    first = heard[0].report
     replicas = tuple(
         ReplicaView(
             slot=slot,
-            name=one.standing.name,
+            name=one.report.name,
             address=one.address,
             incarnation=b"",
             role=ReplicaRole.NONE,
-            status=one.standing.status,
+            status=one.report.status,
             rtt_us=one.took_us,
-            version=one.standing.version,
-            flags=(HAS_LOG,) if one.standing.has_log else (),
+            version=one.report.version,
+            flags=(HAS_LOG,) if one.report.has_log else (),
         )
         for slot, one in enumerate(heard)
     )
     return GroupView(
         cluster=first.cluster,
-        group_id=max((s.standing.group_id for s in heard if not s.standing.has_log), default=b""),
+        group_id=max((s.report.group_id for s in heard if not s.report.has_log), default=b""),
         state=State.UNAVAILABLE,
         reasons=(Reason(ReasonCode.NOT_INITIALISED, "not initialised"),),
         epoch=0,
@@ -373,7 +374,7 @@ def _not_founded(asked: Sequence[Asked]) -> GroupView:
         seen_at_us=heard[0].at_us,
         seen_through=first.name,
         replicas=replicas,
-        strays=tuple(
+        foreign_replicas=tuple(
             ForeignReplica(one.address, one.text) for one in asked if isinstance(one, NoReply)
         ),
         planned=first.named,

@@ -88,7 +88,7 @@ class ReasonCode(StrEnum):
     """An invariant is broken: one view has two primaries."""
 
 
-NO_PART = (
+NON_VOTING = (
     ReplicaCondition.BLANK,
     ReplicaCondition.LEARNER,
     ReplicaCondition.BARRED,
@@ -176,17 +176,17 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.status is not None
 
     @property
-    def does_its_part(self) -> bool:
+    def is_active(self) -> bool:
         """Whether it is the primary or a backup that follows the primary."""
         return self.role in (ReplicaRole.PRIMARY, ReplicaRole.BACKUP)
 
     @property
     def keeps_up(self) -> bool:
         """Whether it could be part of the next commit's quorum (AD-9)."""
-        return self.does_its_part and BEHIND not in self.flags
+        return self.is_active and BEHIND not in self.flags
 
     @property
-    def can_go_on(self) -> bool:
+    def counts_after_loss(self) -> bool:
         """Whether it counts towards a quorum after another member is lost.
 
         A replica that is repairing its log does not: the lost member may hold the only good copy.
@@ -258,8 +258,8 @@ class GroupView(msgspec.Struct, frozen=True):
     seen_through: str
     """The replica that supplied the member table."""
     replicas: tuple[ReplicaView, ...]
-    strays: tuple[ForeignReplica, ...]
-    newcomers: tuple[Learner, ...] = ()
+    foreign_replicas: tuple[ForeignReplica, ...]
+    joining_replicas: tuple[Learner, ...] = ()
     planned: tuple[str, ...] = ()
     """Before the group exists, the replicas' addresses from the application's configuration."""
     format_level: int = INITIAL_LEVEL

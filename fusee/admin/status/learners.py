@@ -14,12 +14,12 @@ from fusee.wire.admin_messages import ReplicaCondition
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
     from fusee.wire.admin_messages import StatusReply
 
 
-def newcomers_of(
-    newest: StatusReply, leader: StatusReply | None, others: Sequence[Asked]
+def learners_of(
+    newest: StatusReply, leader: StatusReply | None, others: Sequence[PollResult]
 ) -> tuple[Learner, ...]:
     """Return the learners that the primary waits for, and the replicas prepared to join.
 
@@ -27,11 +27,11 @@ def newcomers_of(
     """
     members = {one.incarnation for one in newest.members}
     said = {
-        one.standing.incarnation: one.standing
+        one.report.incarnation: one.report
         for one in others
         if isinstance(one, Reply)
-        and is_to_join(one.standing, newest.group_id)
-        and one.standing.incarnation not in members
+        and is_joining(one.report, newest.group_id)
+        and one.report.incarnation not in members
     }
     found: dict[bytes, Learner] = {
         key: Learner(one.slot, one.name, one.address, one.status) for key, one in said.items()
@@ -59,9 +59,9 @@ def as_blank(member: ReplicaView, there: StatusReply, epoch: int) -> ReplicaView
     )
 
 
-def is_to_join(standing: StatusReply, group_id: bytes) -> bool:
+def is_joining(report: StatusReply, group_id: bytes) -> bool:
     """Whether a replica is reserved for a slot of the group, or is already its learner."""
-    return standing.group_id == group_id and standing.status in (
+    return report.group_id == group_id and report.status in (
         ReplicaCondition.BLANK,
         ReplicaCondition.LEARNER,
     )

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from fusee.admin.status.replies import Asked, NoReply, PollFailure, Reply
+from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
 from fusee.base.addresses import split_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.io.net.tls import is_out_of_date
@@ -78,7 +78,7 @@ async def ask(
         text = f"the process at {address} is not a replica, or runs an incompatible release ({bad})"
         raise NoAnswer(PollFailure.NOT_UNDERSTOOD, text, was_sent=call.was_sent) from None
     except OSError as error:
-        trouble, text = _told(error, address, tls)
+        trouble, text = _classify_error(error, address, tls)
         raise NoAnswer(trouble, text, was_sent=call.was_sent) from None
     except ValueError as error:  # A malformed address from another replica's member table.
         raise NoAnswer(PollFailure.NO_ROUTE, str(error), was_sent=False) from None
@@ -88,7 +88,7 @@ async def ask(
 
 async def ask_group(
     seeds: Sequence[str], tls: Tls | None = None, member_s: float = MEMBER_S
-) -> list[Asked]:
+) -> list[PollResult]:
     """Get the status of the seeds and, transitively, of every replica that a reply lists.
 
     Return one result per address, in order of arrival.
@@ -96,15 +96,15 @@ async def ask_group(
     loop = asyncio.get_running_loop()
     deadline = loop.time() + _ROUNDS * member_s
     known: set[str] = set()
-    calls: set[asyncio.Task[Asked]] = set()
-    found: list[Asked] = []
+    calls: set[asyncio.Task[PollResult]] = set()
+    found: list[PollResult] = []
 
     def call(addresses: Iterable[str]) -> None:
         for address in addresses:
             if address not in known:
                 known.add(address)
                 timeout_s = min(member_s, max(0.0, deadline - loop.time()))
-                calls.add(asyncio.create_task(_standing_of(address, tls, timeout_s)))
+                calls.add(asyncio.create_task(_poll_replica(address, tls, timeout_s)))
 
     call(seeds)
     while calls:
@@ -112,12 +112,12 @@ async def ask_group(
         for asked in [task.result() for task in done]:
             found.append(asked)
             if isinstance(asked, Reply):
-                standing = asked.standing
-                call([*(member.address for member in standing.members), *standing.named])
+                report = asked.report
+                call([*(member.address for member in report.members), *report.named])
     return found
 
 
-async def _standing_of(address: str, tls: Tls | None, timeout_s: float) -> Asked:
+async def _poll_replica(address: str, tls: Tls | None, timeout_s: float) -> PollResult:
     start_ns = time.monotonic_ns()
     try:
         answer = await ask(address, GetStatus(), tls, timeout_s)
@@ -229,7 +229,7 @@ async def _hosts_of(name: str) -> list[str]:
     return await asyncio.wrap_future(found)
 
 
-def _told(error: OSError, address: str, tls: Tls | None) -> tuple[PollFailure, str]:
+def _classify_error(error: OSError, address: str, tls: Tls | None) -> tuple[PollFailure, str]:
     """Classify a connection error, and describe it for the operator."""
     match error:
         case ssl.SSLCertVerificationError():

@@ -30,7 +30,7 @@ class Reply(msgspec.Struct, frozen=True):
 
     address: str
     """The address that was polled, which may differ from the one in the member table."""
-    standing: StatusReply
+    report: StatusReply
     took_us: int
     at_us: int
     """When the reply arrived, in microseconds since the Unix epoch by the command's clock."""
@@ -45,19 +45,19 @@ class NoReply(msgspec.Struct, frozen=True):
     took_ms: int
 
 
-Asked = Reply | NoReply
+PollResult = Reply | NoReply
 
 
-def group_of(asked: Sequence[Asked], seeds: Sequence[str] = ()) -> bytes:
+def group_of(asked: Sequence[PollResult], seeds: Sequence[str] = ()) -> bytes:
     """Return the ID of the group that most seeds belong to; the first seed breaks a tie.
 
     Return empty bytes if no seed belongs to a group. Only seeds count, not the members that they
     list: a stale address may lead to another group, which lists its own members in turn (AD-8).
     """
     founded = {
-        one.address: one.standing.group_id
+        one.address: one.report.group_id
         for one in asked
-        if isinstance(one, Reply) and one.standing.members
+        if isinstance(one, Reply) and one.report.members
     }
     groups = [founded[seed] for seed in seeds if seed in founded]
     return Counter(groups).most_common(1)[0][0] if groups else b""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.messages import AskCount, Counted, decode_answer, encode_message
+from fusee.admin.messages import AskCount, CountReply, decode_answer, encode_message
 from fusee.admin.status.group_view import Reason, ReasonCode, RunCounts, State
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
@@ -46,7 +46,7 @@ async def _count_runs(address: str, tls: Tls | None) -> RunCounts | None:
         answer = decode_answer(reply.body) if isinstance(reply, RunsAnswer) else None
     except (NoAnswer, BadFrame):
         return None
-    if not isinstance(answer, Counted):
+    if not isinstance(answer, CountReply):
         return None  # An older release, or an engine that is closing.
     groups = answer.count.groups
     held = {reason: count for reason, count in groups.items() if reason is not None}

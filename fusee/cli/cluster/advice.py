@@ -9,33 +9,36 @@ from fusee.admin.status.group_view import HAS_LOG
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, Learner
 
-_CUT_OFF = "An init was interrupted; repeat it to finish"
+_INTERRUPTED_INIT = "An init was interrupted; repeat it to finish"
 
 
-def on_founding(view: GroupView) -> list[str]:
+def init_advice(view: GroupView) -> list[str]:
     """Return advice on how to turn blank replicas into a group."""
-    lines = [f"also needed: {stray.text}" for stray in view.strays]
-    begun = _CUT_OFF if view.group_id else ""
+    lines = [f"also needed: {foreign.text}" for foreign in view.foreign_replicas]
+    begun = _INTERRUPTED_INIT if view.group_id else ""
     seeds = ",".join(view.planned) or "ADDRESS for each replica"
     old = next((one.name for one in view.replicas if HAS_LOG in one.flags), None)
     command = f"fusee cluster init --seed {seeds}{f' --from {old}' if old else ''}"
     return [*lines, f"{begun or 'To create the group, once all replicas answer'}: {command}"]
 
 
-def on_finishing(view: GroupView) -> str:
+def interrupted_init_advice(view: GroupView) -> str:
     """Return advice for replicas that an interrupted init has only reserved."""
-    return f"{_CUT_OFF}: fusee cluster init --seed {','.join(one.address for one in view.replicas)}"
+    return (
+        f"{_INTERRUPTED_INIT}: fusee cluster init --seed"
+        f" {','.join(one.address for one in view.replicas)}"
+    )
 
 
-def on_newcomers(view: GroupView) -> list[str]:
+def learner_advice(view: GroupView) -> list[str]:
     """Return each learner's progress, and the command that resumes adding it."""
-    lines = [_told(one) for one in view.newcomers]
-    idle = [one for one in view.newcomers if not one.is_awaited]
+    lines = [_learner_line(one) for one in view.joining_replicas]
+    idle = [one for one in view.joining_replicas if not one.is_awaited]
     joining = [one.address for one in idle if one.slot >= len(view.replicas)]
     if joining:
         more = "" if len(joining) > 1 else ",ADDRESS"
         lines.append(f"To resume: fusee cluster grow --with {','.join(joining)}{more}")
-    elif view.replicas and not view.newcomers and len(view.replicas) == 1:
+    elif view.replicas and not view.joining_replicas and len(view.replicas) == 1:
         lines.append(
             "The group has one replica, so losing its disk loses data. Start two more on empty"
             " directories, then: fusee cluster grow --with ADDRESS,ADDRESS"
@@ -48,7 +51,7 @@ def on_newcomers(view: GroupView) -> list[str]:
     return lines
 
 
-def _told(one: Learner) -> str:
+def _learner_line(one: Learner) -> str:
     who = f"{one.name} at {one.address} is joining"
     if not one.is_awaited:
         return f"{who}, but no grow or replace command is waiting for it"

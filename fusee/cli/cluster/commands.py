@@ -29,9 +29,9 @@ def cluster() -> None:
     """Inspect and manage a group of replicas: its primary, members and certificates."""
 
 
-_LOOKING = (status, history, members, check)
-_CHANGING = (init, failover, grow, replace, upgrade, decide, recover, new_id)
-for _command in (*_LOOKING, *_CHANGING):
+_READ_COMMANDS = (status, history, members, check)
+_WRITE_COMMANDS = (init, failover, grow, replace, upgrade, decide, recover, new_id)
+for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     cluster.add_command(_command)
 
 

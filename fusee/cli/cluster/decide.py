@@ -10,19 +10,24 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from fusee.admin.plans.unreadable_batch import CannotDecide, find_open, outcome_of, question_of
+from fusee.admin.plans.unreadable_batch import (
+    CannotDecide,
+    find_unreadable_batch,
+    outcome_of,
+    question_of,
+)
 from fusee.admin.status.poll import NoAnswer, ask, ask_group
-from fusee.cli.cluster.handover import asker
+from fusee.cli.cluster.handover import operator_name
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, founded, group_options
+from fusee.cli.group_target import GroupTarget, group_options, require_initialised
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
 
 if TYPE_CHECKING:
-    from fusee.admin.plans.unreadable_batch import DecisionOutcome, OpenBatch
+    from fusee.admin.plans.unreadable_batch import DecisionOutcome, UnreadableBatch
     from fusee.admin.status.group_view import GroupView
 
-AGAIN_S = 0.05
+POLL_S = 0.05
 
 
 @click.command("decide")
@@ -51,10 +56,10 @@ def decide(
         raise click.UsageError("--drop-op OP and --accept-data-loss must be given together")
     began = time.monotonic()
     asked = asyncio.run(ask_group(target.seeds, target.tls))
-    view = founded(target.seen(asked))
-    target = target.of(view)
+    view = require_initialised(target.evaluate_or_fail(asked))
+    target = target.pinned_to(view)
     try:
-        found = find_open(view, asked)
+        found = find_unreadable_batch(view, asked)
     except CannotDecide as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     if found is None:
@@ -67,7 +72,7 @@ def decide(
             ExitCode.REFUSED, f"refused: the unreadable batch is op {found.op:,}, not {drop_op:,}"
         )
     now = asyncio.run(_drop(target, view, found, timeout_s))
-    _tell(found, now, outcome_of(found, now, (time.monotonic() - began) * 1000), output)
+    _print_outcome(found, now, outcome_of(found, now, (time.monotonic() - began) * 1000), output)
 
 
 def _nothing_open(view: GroupView) -> CommandFailed:
@@ -81,7 +86,7 @@ def _nothing_open(view: GroupView) -> CommandFailed:
     )
 
 
-def _show(found: OpenBatch, output: str) -> None:
+def _show(found: UnreadableBatch, output: str) -> None:
     if output == JSON:
         print_json(
             {
@@ -104,7 +109,9 @@ def _show(found: OpenBatch, output: str) -> None:
     )
 
 
-def _tell(found: OpenBatch, now: GroupView, outcome: DecisionOutcome, output: str) -> None:
+def _print_outcome(
+    found: UnreadableBatch, now: GroupView, outcome: DecisionOutcome, output: str
+) -> None:
     leader = now.primary
     assert leader is not None
     _warn_of_silent(found, outcome)
@@ -121,7 +128,7 @@ def _tell(found: OpenBatch, now: GroupView, outcome: DecisionOutcome, output: st
         )
 
 
-def _warn_of_silent(found: OpenBatch, outcome: DecisionOutcome) -> None:
+def _warn_of_silent(found: UnreadableBatch, outcome: DecisionOutcome) -> None:
     """Warn about absent replicas: one that saw the commit treats the new log as a fork (B-3)."""
     never = "Never" if outcome.is_dropped else "Unless the batch was kept, never"
     for name in outcome.away:
@@ -134,23 +141,23 @@ def _warn_of_silent(found: OpenBatch, outcome: DecisionOutcome) -> None:
 
 
 async def _drop(
-    target: GroupTarget, view: GroupView, found: OpenBatch, timeout_s: float
+    target: GroupTarget, view: GroupView, found: UnreadableBatch, timeout_s: float
 ) -> GroupView:
     """Send the decision to every replica until the group has a primary.
 
     The next primary is not known in advance, and a replica may restart meanwhile.
     """
     deadline = time.monotonic() + timeout_s
-    question = msgspec.structs.replace(question_of(view, found), by=asker())
+    question = msgspec.structs.replace(question_of(view, found), by=operator_name())
     while True:
         for replica in view.replicas:
             if replica.is_reachable:
                 with suppress(NoAnswer):  # The next poll shows the outcome.
                     await ask(replica.address, question, target.tls)
-        await asyncio.sleep(AGAIN_S)
-        look = target.judged(await ask_group(target.seeds, target.tls))
-        if look is not None and look.primary is not None:
-            return look
+        await asyncio.sleep(POLL_S)
+        now = target.evaluate(await ask_group(target.seeds, target.tls))
+        if now is not None and now.primary is not None:
+            return now
         if time.monotonic() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,

@@ -10,17 +10,22 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.failover import FailoverRefused, lines_of, plan_move, who_suspects
+from fusee.admin.plans.failover import FailoverRefused, lines_of, plan_failover, view_change_targets
 from fusee.admin.status.candidates import candidates_of
 from fusee.cli.cluster.handover import (
     grace_option,
     hand_over,
     lead_timeout_option,
-    suspect,
-    until_ended,
+    request_view_change,
+    wait_for_new_primary,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, founded, group_options, no_replica
+from fusee.cli.group_target import (
+    GroupTarget,
+    group_options,
+    require_initialised,
+    unknown_replica_failure,
+)
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, duration, print_json
 
@@ -68,18 +73,18 @@ def failover(
     """
     if unplanned + (to is not None) + (followed_view is not None) > 1:
         raise click.UsageError("--to, --unplanned and --follow exclude each other")
-    view = founded(target.look())
+    view = require_initialised(target.poll())
     start_s = time.monotonic()
     cut_off: tuple[InterruptedStep, ...] = ()
     try:
         if followed_view is not None:
-            leader = asyncio.run(until_ended(target, view, followed_view, 0, timeout_s))
+            leader = asyncio.run(wait_for_new_primary(target, view, followed_view, 0, timeout_s))
         elif unplanned:
             leader = asyncio.run(_replace_silent(target, view, timeout_s))
         else:
             if to is not None and view.named(to) is None:
-                raise no_replica(view, to)
-            move = plan_move(view, to)
+                raise unknown_replica_failure(view, to)
+            move = plan_failover(view, to)
             if not yes:
                 _confirm(view, move, grace_s)
             start_s = time.monotonic()
@@ -88,7 +93,7 @@ def failover(
             )
     except FailoverRefused as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
-    _tell(view, leader, cut_off, output, took_s=time.monotonic() - start_s)
+    _print_outcome(view, leader, cut_off, output, took_s=time.monotonic() - start_s)
     if to is not None and leader.replica != to:
         raise CommandFailed(
             ExitCode.FAILED,
@@ -97,13 +102,13 @@ def failover(
 
 
 async def _replace_silent(target: GroupTarget, view: GroupView, timeout_s: float) -> PrimaryInfo:
-    members = who_suspects(view)
-    await suspect(target, view, members)
+    members = view_change_targets(view)
+    await request_view_change(target, view, members)
     # If no member is in status normal, a view change is already in progress. Wait for any view
     # after the last known primary's.
     last_view = view.last_primary.view if view.last_primary is not None else 0
     ended_view = max((member.view or 0 for member in members), default=last_view)
-    return await until_ended(target, view, ended_view, 0, timeout_s)
+    return await wait_for_new_primary(target, view, ended_view, 0, timeout_s)
 
 
 def _confirm(view: GroupView, move: FailoverPlan, grace_s: float) -> None:
@@ -130,7 +135,7 @@ def _confirm(view: GroupView, move: FailoverPlan, grace_s: float) -> None:
         raise CommandFailed(ExitCode.REFUSED, "that is not the cluster's name; nothing was changed")
 
 
-def _tell(
+def _print_outcome(
     view: GroupView,
     leader: PrimaryInfo,
     cut_off: tuple[InterruptedStep, ...],

@@ -13,18 +13,18 @@ from fusee.admin.plans.grow import members_since, slots_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.cli.cluster.learners import (
     DISK_S,
-    learning_timeout_option,
-    standing_at,
+    join_timeout_option,
+    status_at,
     until_led,
-    until_members,
+    wait_until_members,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import (
     GroupTarget,
     failure_of_call,
-    founded,
     group_options,
     parse_addresses,
+    require_initialised,
 )
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     help="The address of a new replica, started on an empty directory. Give two: repeat the"
     " option, or separate them with a comma.",
 )
-@learning_timeout_option
+@join_timeout_option
 @output_option
 @group_options
 def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s: float) -> None:
@@ -55,8 +55,8 @@ def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s
     The group keeps serving requests. Exits with 0 once the new members hold the log and the
     enlarged group has a primary. If the command is interrupted, repeat it to resume.
     """
-    view = founded(target.look())
-    target = target.of(view)
+    view = require_initialised(target.poll())
+    target = target.pinned_to(view)
     try:
         members, now = asyncio.run(_grow(target, view, addresses, timeout_s))
     except CannotJoin as error:
@@ -78,7 +78,7 @@ async def _grow(
     target: GroupTarget, view: GroupView, addresses: tuple[str, ...], timeout_s: float
 ) -> tuple[tuple[Member, ...], GroupView]:
     deadline = asyncio.get_running_loop().time() + timeout_s
-    new = [await standing_at(target, address) for address in addresses]
+    new = [await status_at(target, address) for address in addresses]
     members = members_since(view, new)
     epoch = view.epoch
     if not members:
@@ -92,5 +92,5 @@ async def _grow(
             return Grow(now.group_id, now.epoch, members, within_ms)
 
         names = " and ".join(one.name for one in members)
-        epoch = await until_members(target, f"{names} are", question, deadline)
+        epoch = await wait_until_members(target, f"{names} are", question, deadline)
     return members, await until_led(target, addresses, epoch, deadline)

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from fusee.cli.group_target import GroupTarget
     from fusee.wire.admin_messages import InterruptedStep
 
-_AGAIN_S = 0.01
+_POLL_S = 0.01
 
 lead_timeout_option = waiting_option("How long to wait for the new primary.", 10.0)
 grace_option = click.option(
@@ -52,7 +52,7 @@ grace_option = click.option(
 )
 
 
-def asker() -> str:
+def operator_name() -> str:
     """Return `user@host` of this command, which the group records in its view history."""
     try:
         user = getpass.getuser()
@@ -74,7 +74,9 @@ async def hand_over(
 
     Return the new primary and the steps that were interrupted. Fails with exit code 5, 6 or 7.
     """
-    question = HandOver(view.group_id, move.view, move.to.slot, round(grace_s * 1000), asker())
+    question = HandOver(
+        view.group_id, move.view, move.to.slot, round(grace_s * 1000), operator_name()
+    )
     note(f"asking {move.primary.name} to hand over to {move.to.name}, at op {move.head_op:,}")
     cut_off: tuple[InterruptedStep, ...] = ()
     answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
@@ -89,11 +91,11 @@ async def hand_over(
             raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
         if isinstance(answer, OperationStarted):
             cut_off = answer.cut_off
-            _tell_cut_off(move, answer)
-    return await until_ended(target, view, move.view, move.head_op, timeout_s), cut_off
+            _print_interrupted_steps(move, answer)
+    return await wait_for_new_primary(target, view, move.view, move.head_op, timeout_s), cut_off
 
 
-def _tell_cut_off(move: FailoverPlan, begun: OperationStarted) -> None:
+def _print_interrupted_steps(move: FailoverPlan, begun: OperationStarted) -> None:
     for one in begun.cut_off:
         note(f"step '{one.step}' of run {one.run} was interrupted and will run again")
     if begun.note:
@@ -112,11 +114,13 @@ async def set_drained(
         raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
 
 
-async def suspect(target: GroupTarget, view: GroupView, members: Sequence[ReplicaView]) -> None:
+async def request_view_change(
+    target: GroupTarget, view: GroupView, members: Sequence[ReplicaView]
+) -> None:
     """Make backups leave their view, as if their timeout for the primary had expired."""
 
     async def one(member: ReplicaView) -> None:
-        question = LeaveView(view.group_id, member.view or 0, asker())
+        question = LeaveView(view.group_id, member.view or 0, operator_name())
         try:
             answer = await ask(member.address, question, target.tls)
         except NoAnswer as error:
@@ -132,7 +136,7 @@ async def suspect(target: GroupTarget, view: GroupView, members: Sequence[Replic
     await asyncio.gather(*(one(member) for member in members))
 
 
-async def until_ended(
+async def wait_for_new_primary(
     target: GroupTarget, view: GroupView, ended_view: int, head_op: int, timeout_s: float
 ) -> PrimaryInfo:
     """Wait for a primary of a view after `ended_view` whose log a quorum holds.
@@ -157,4 +161,4 @@ async def until_ended(
                 f" {timeout_s:g} s. The failover may still complete.\nfollow: fusee cluster"
                 f" failover --follow {ended_view}",
             )
-        await asyncio.sleep(_AGAIN_S)
+        await asyncio.sleep(_POLL_S)

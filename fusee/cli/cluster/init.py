@@ -19,7 +19,7 @@ from fusee.admin.status.evaluate import judge
 from fusee.admin.status.poll import NoAnswer, ask, ask_group
 from fusee.admin.status.replies import Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, failure_of_call, nobody_answers, seeded_options
+from fusee.cli.group_target import GroupTarget, failure_of_call, seeded_options, unreachable_failure
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
 from fusee.offline.directory import read_superblock
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 
     from fusee.admin.plans.init import InitPlan
     from fusee.admin.status.group_view import GroupView
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
 
-FOUND_S = 10.0
+REPLY_S = 10.0
 """How long a replica may take to answer. All must answer, and some requests wait for a flush."""
-AGAIN_S = 0.05
+POLL_S = 0.05
 
 
 @click.command("init")
@@ -71,17 +71,17 @@ def init(
 
 
 async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s: float) -> None:
-    asked = await ask_group(target.seeds, target.tls, FOUND_S)
+    asked = await ask_group(target.seeds, target.tls, REPLY_S)
     if judge(asked) is None:
-        raise nobody_answers(asked)
+        raise unreachable_failure(asked)
     if log_of is not None:
         log_of = _replica_of(log_of, asked)
     plan = plan_founding(target.seeds, asked, os.urandom(16), log_of)
     _say(output, f"group {plan.group_id.hex()} of cluster {plan.cluster}")
     for place in plan.places:
         _say(output, f"  slot {place.slot}  {place.name}  {place.address}")
-    table = await carry_out(plan, lambda address, asked: ask(address, asked, target.tls, FOUND_S))
-    view = await _until_led(target, plan, timeout_s)
+    table = await carry_out(plan, lambda address, asked: ask(address, asked, target.tls, REPLY_S))
+    view = await _wait_for_primary(target, plan, timeout_s)
     assert view.primary is not None
     if output == JSON:
         members = [{"index": one.slot, "name": one.name, "address": one.address} for one in table]
@@ -92,13 +92,13 @@ async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s:
         )
 
 
-def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
+def _replica_of(log_of: str, asked: Iterable[PollResult]) -> str:
     """Resolve `--from`, which is a replica's name or a local directory that it has open."""
-    standings = [one.standing for one in asked if isinstance(one, Reply)]
-    if any(one.name == log_of for one in standings) or not Path(log_of).is_dir():
+    reports = [one.report for one in asked if isinstance(one, Reply)]
+    if any(one.name == log_of for one in reports) or not Path(log_of).is_dir():
         return log_of
     incarnation = read_superblock(Path(log_of)).incarnation
-    for one in standings:
+    for one in reports:
         if one.incarnation == incarnation:
             return one.name
     raise InitRefused(
@@ -106,7 +106,7 @@ def _replica_of(log_of: str, asked: Iterable[Asked]) -> str:
     )
 
 
-async def _until_led(target: GroupTarget, plan: InitPlan, timeout_s: float) -> GroupView:
+async def _wait_for_primary(target: GroupTarget, plan: InitPlan, timeout_s: float) -> GroupView:
     """Wait until the group has a primary. The replicas open their directories meanwhile."""
     deadline = time.monotonic() + timeout_s
     addresses = [*target.seeds, *(place.address for place in plan.places)]
@@ -120,16 +120,16 @@ async def _until_led(target: GroupTarget, plan: InitPlan, timeout_s: float) -> G
                 f"the group was created, but has no primary after {timeout_s:g} s. Check that the"
                 " replicas can reach each other at the addresses above. See: fusee cluster status",
             )
-        await asyncio.sleep(AGAIN_S)
+        await asyncio.sleep(POLL_S)
 
 
 async def _abort(target: GroupTarget) -> None:
-    reserved = plan_abort(target.seeds, await ask_group(target.seeds, target.tls, FOUND_S))
+    reserved = plan_abort(target.seeds, await ask_group(target.seeds, target.tls, REPLY_S))
     for one in reserved:
-        answer = await ask(one.address, Release(one.standing.group_id), target.tls, FOUND_S)
+        answer = await ask(one.address, Release(one.report.group_id), target.tls, REPLY_S)
         if not isinstance(answer, Released):
             raise refused(answer)
-        click.echo(f"{one.standing.name} is blank again")
+        click.echo(f"{one.report.name} is blank again")
     if not reserved:
         click.echo("nothing was reserved")
 

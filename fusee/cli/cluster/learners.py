@@ -18,19 +18,19 @@ if TYPE_CHECKING:
     from fusee.cli.group_target import GroupTarget
     from fusee.wire.admin_messages import Grow, Replace
 
-    Asking = Callable[[GroupView, int], Replace | Grow]
+    RequestBuilder = Callable[[GroupView, int], Replace | Grow]
     """Builds the request to the primary from the group's state and a timeout in milliseconds."""
 
-AGAIN_S = 0.05
+POLL_S = 0.05
 DISK_S = 10.0
 """How long a new replica may take to answer, including the creation of its directory."""
 
-learning_timeout_option = waiting_option(
+join_timeout_option = waiting_option(
     "How long to wait. A new replica must first copy the whole log.", 60.0, max_s=24 * 3600
 )
 
 
-async def standing_at(target: GroupTarget, address: str) -> StatusReply:
+async def status_at(target: GroupTarget, address: str) -> StatusReply:
     """Return the status of the replica at `address`. Raises `CannotJoin` and `NoAnswer`."""
     said = await ask(address, GetStatus(), target.tls)
     if not isinstance(said, StatusReply):
@@ -38,7 +38,9 @@ async def standing_at(target: GroupTarget, address: str) -> StatusReply:
     return said
 
 
-async def until_members(target: GroupTarget, who: str, question: Asking, deadline: float) -> int:
+async def wait_until_members(
+    target: GroupTarget, who: str, question: RequestBuilder, deadline: float
+) -> int:
     """Send the request to the current primary until the change is committed. Return the epoch.
 
     The learners copy the log meanwhile. Fails with exit code 6 at `deadline`, a time on the loop's
@@ -47,7 +49,7 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
     loop = asyncio.get_running_loop()
     missing = "the group has no primary"
     while (left_s := deadline - loop.time()) > 0:
-        view = target.judged(await ask_group(target.seeds, target.tls))
+        view = target.evaluate(await ask_group(target.seeds, target.tls))
         if view is not None and view.primary is not None:
             primary = view.replicas[view.primary.slot].address
             asked = question(view, round(left_s * 1000))
@@ -60,7 +62,7 @@ async def until_members(target: GroupTarget, who: str, question: Asking, deadlin
                 break
             if epoch is not None:
                 return epoch
-        await asyncio.sleep(AGAIN_S)
+        await asyncio.sleep(POLL_S)
     raise CommandFailed(
         ExitCode.UNKNOWN,
         f"{who} not added yet: {missing}\nRepeat the command to resume; see: fusee cluster status",
@@ -72,7 +74,7 @@ async def until_led(
 ) -> GroupView:
     """Wait until the new membership has a primary with a quorum. Fails with exit code 6."""
     while True:
-        view = target.judged(await ask_group((*target.seeds, *addresses), target.tls))
+        view = target.evaluate(await ask_group((*target.seeds, *addresses), target.tls))
         if view is not None and view.primary is not None and view.epoch >= epoch:
             return view
         if asyncio.get_running_loop().time() >= deadline:
@@ -81,4 +83,4 @@ async def until_led(
                 f"the new members were added in epoch {epoch}, but the group has no primary yet."
                 " Check that the replicas can reach each other. See: fusee cluster status",
             )
-        await asyncio.sleep(AGAIN_S)
+        await asyncio.sleep(POLL_S)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from fusee.admin.plans.recover import CannotRecover, look_ahead
+from fusee.admin.plans.recover import CannotRecover, plan_recovery
 from fusee.admin.status.poll import ask_group
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.status_output import time_of
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.plans.recover import RecoveryPlan
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
 
 _COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
 _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
@@ -75,14 +75,14 @@ def recover(
     with ExitStack() as stack:
         remains = _read_all(stack, directories)
         try:
-            outlook = look_ahead(remains, asyncio.run(_ask_members(target, remains)))
+            plan = plan_recovery(remains, asyncio.run(_ask_members(target, remains)))
         except CannotRecover as error:
             raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
         if output != JSON:
-            _show(outlook, remains, output)
-        copied = None if to is None else _carry_out(to, outlook, remains)
+            _show(plan, remains, output)
+        copied = None if to is None else _carry_out(to, plan, remains)
     if output == JSON:
-        print_json(_document(outlook, remains, copied))
+        print_json(_document(plan, remains, copied))
     if copied is None:
         raise CommandFailed(
             ExitCode.REFUSED,
@@ -90,7 +90,7 @@ def recover(
             " --accept-data-loss",
         )
     if output != JSON:
-        name = _name_of(remains[outlook.best])
+        name = _name_of(remains[plan.best])
         click.echo(f"recovered: {copied.path}, group {copied.group_id.hex()}")
         click.echo(
             f"Open it as a standalone engine, or start it as replica {name} with other replicas on"
@@ -118,18 +118,20 @@ def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, ReadOn
     return remains
 
 
-async def _ask_members(target: GroupTarget, remains: dict[str, ReadOnlyLog]) -> Sequence[Asked]:
+async def _ask_members(
+    target: GroupTarget, remains: dict[str, ReadOnlyLog]
+) -> Sequence[PollResult]:
     """Poll the seeds and every member that any of the directories lists."""
     known = [one.address for log in remains.values() for one in log.superblock.members]
     return await ask_group([*target.seeds, *dict.fromkeys(known)], target.tls)
 
 
-def _carry_out(to: Path, outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:
-    best = remains[outlook.best]
-    others = {path: log for path, log in remains.items() if path != outlook.best}
-    origin = Origin("recovered", time.time_ns() // 1000, outlook.group_id)
+def _carry_out(to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:
+    best = remains[plan.best]
+    others = {path: log for path, log in remains.items() if path != plan.best}
+    origin = Origin("recovered", time.time_ns() // 1000, plan.group_id)
     refusals: list[DirectoryRefused] = []
-    for path, owner in {outlook.best: best, **others}.items():
+    for path, owner in {plan.best: best, **others}.items():
         batches = best.batches(list(others.values()))
         try:
             log = WholeLog(owner.superblock, best.begin, batches)
@@ -149,10 +151,10 @@ def _name_of(log: ReadOnlyLog) -> str:
     return "(replaced)" if own is None or is_replaced(log.superblock) else own.name
 
 
-def _show(outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -> None:
+def _show(plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -> None:
     rows = [
         (
-            "*" if path == outlook.best else "",
+            "*" if path == plan.best else "",
             _name_of(log),
             path,
             str(log.epoch),
@@ -166,47 +168,47 @@ def _show(outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -
     if output == TSV:
         print_tsv(("MARK", *_COLUMNS[1:]), rows)
         return
-    count = len(outlook.members)
+    count = len(plan.members)
     click.echo(
-        f"group {outlook.group_id.hex()}, epoch {outlook.epoch}: {quorum_size(count)} of {count}"
-        f" replicas are needed ({', '.join(one.name for one in outlook.members)})\n"
+        f"group {plan.group_id.hex()}, epoch {plan.epoch}: {quorum_size(count)} of {count}"
+        f" replicas are needed ({', '.join(one.name for one in plan.members)})\n"
     )
     print_table(_COLUMNS, rows, numbers=_NUMBERS)
     click.echo()
-    for line in outlook.missing:
+    for line in plan.missing:
         click.echo(line)
-    if outlook.missing:
+    if plan.missing:
         click.echo(
             "Make sure that they are stopped: a replica that does not answer may still be"
             " running.\n"
         )
-    for line in _lines_of(outlook):
+    for line in _lines_of(plan):
         click.echo(line)
 
 
-def _lines_of(outlook: RecoveryPlan) -> list[str]:
+def _lines_of(plan: RecoveryPlan) -> list[str]:
     """Describe what is kept and what may be lost."""
-    commit_us, last_us = outlook.commit_us, outlook.last_us
+    commit_us, last_us = plan.commit_us, plan.last_us
     lines = [
         "kept: everything that this replica knew to be committed, up to op"
-        f" {outlook.commit_op:,}{_moment(commit_us)}"
+        f" {plan.commit_op:,}{_moment(commit_us)}"
     ]
-    if outlook.last_op > outlook.commit_op:
+    if plan.last_op > plan.commit_op:
         lines.append(
             "kept as well, though perhaps never committed: later batches up to op"
-            f" {outlook.last_op:,}{_moment(last_us)}"
+            f" {plan.last_op:,}{_moment(last_us)}"
         )
     since = f" since {timestamp(time_of(commit_us))}" if commit_us else ""
     lines.append(
         f"may be lost: anything else that the group acknowledged{since}. Steps whose results are"
         " lost run again, with the same keys"
     )
-    if outlook.damaged_op is not None:
+    if plan.damaged_op is not None:
         lines.append(
-            f"lost: op {outlook.damaged_op:,} and all later ops; it is damaged in every directory"
+            f"lost: op {plan.damaged_op:,} and all later ops; it is damaged in every directory"
             " given here. Add another directory if you have one"
         )
-    if outlook.is_end_unclear:
+    if plan.is_end_unclear:
         lines.append("may be lost: the end of this log, which cannot be read")
     return lines
 
@@ -219,7 +221,7 @@ def _moment(at_us: int | None) -> str:
 
 
 def _document(
-    outlook: RecoveryPlan, remains: dict[str, ReadOnlyLog], copied: CloneResult | None
+    plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], copied: CloneResult | None
 ) -> dict[str, Any]:
     logs = [
         {
@@ -234,15 +236,15 @@ def _document(
     ]
     new = None if copied is None else {"directory": str(copied.path), "id": copied.group_id.hex()}
     return {
-        "id": outlook.group_id.hex(),
-        "epoch": outlook.epoch,
+        "id": plan.group_id.hex(),
+        "epoch": plan.epoch,
         "directories": logs,
-        "newest": outlook.best,
-        "kept_op": outlook.last_op,
-        "kept_until": time_of(outlook.last_us) if outlook.last_us else None,
-        "certain_op": outlook.commit_op,
-        "certain_until": time_of(outlook.commit_us) if outlook.commit_us else None,
-        "damaged_op": outlook.damaged_op,
-        "missing": outlook.missing,
+        "newest": plan.best,
+        "kept_op": plan.last_op,
+        "kept_until": time_of(plan.last_us) if plan.last_us else None,
+        "certain_op": plan.commit_op,
+        "certain_until": time_of(plan.commit_us) if plan.commit_us else None,
+        "damaged_op": plan.damaged_op,
+        "missing": plan.missing,
         "recovered": new,
     }

@@ -13,18 +13,18 @@ from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.cluster.learners import (
     DISK_S,
-    learning_timeout_option,
-    standing_at,
+    join_timeout_option,
+    status_at,
     until_led,
-    until_members,
+    wait_until_members,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import (
     GroupTarget,
     failure_of_call,
-    founded,
     group_options,
-    no_replica,
+    require_initialised,
+    unknown_replica_failure,
 )
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     help="The address of the new replica, started on an empty directory.",
 )
 @click.option("--yes", is_flag=True, help="Replace the old replica even if it still answers.")
-@learning_timeout_option
+@join_timeout_option
 @output_option
 @group_options
 def replace(
@@ -60,8 +60,8 @@ def replace(
         address = join_address(*split_address(address))
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--with") from None
-    view = founded(target.look())
-    target = target.of(view)
+    view = require_initialised(target.poll())
+    target = target.pinned_to(view)
     try:
         member, epoch = asyncio.run(take_in(target, view, replica, address, yes, timeout_s))
     except CannotJoin as error:
@@ -84,23 +84,23 @@ async def take_in(
     Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
-    member, epoch = await _decided(target, view, name, address, is_sure, deadline)
+    member, epoch = await _commit_replacement(target, view, name, address, is_sure, deadline)
     # Until the new epoch has a primary, the old replica may hold batches that the others lack. The
     # operator will shut it down as soon as this command succeeds, so wait (M-6).
     await until_led(target, (address,), epoch, deadline)
     return member, epoch
 
 
-async def _decided(
+async def _commit_replacement(
     target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, deadline: float
 ) -> tuple[Member, int]:
-    new = await standing_at(target, address)
+    new = await status_at(target, address)
     there = successor_of(view, name, new)
     if there is not None:
         return there, new.epoch  # An earlier command already replaced it.
     old = view.named(name)
     if old is None:
-        raise no_replica(view, name)
+        raise unknown_replica_failure(view, name)
     check_old(view, old, new, is_sure=is_sure)
     member = await teach(view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S))
 
@@ -108,4 +108,4 @@ async def _decided(
         check_again(now, old, new, member, is_sure=is_sure)
         return Replace(now.group_id, now.epoch, member, within_ms)
 
-    return member, await until_members(target, f"{name} is", question, deadline)
+    return member, await wait_until_members(target, f"{name} is", question, deadline)

@@ -19,16 +19,16 @@ from fusee.cli.cluster.status_output import (
     document_of,
     print_group,
     print_replicas,
-    silence_document,
     time_of,
+    unreachable_document,
 )
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.group_target import (
     GroupTarget,
-    founded,
     group_options,
-    no_replica,
-    nobody_answers,
+    require_initialised,
+    unknown_replica_failure,
+    unreachable_failure,
 )
 from fusee.cli.options import Seconds, output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.status.group_view import GroupView, ReplicaView
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
 
 _CLEAR = "\x1b[H\x1b[2J"
 
@@ -75,30 +75,35 @@ def status(
     known = target
     while True:
         asked = asyncio.run(ask_group(known.seeds, known.tls))
-        view = known.judged(asked, tuple(earlier.values()))
+        view = known.evaluate(asked, tuple(earlier.values()))
         if view is not None:
             view = asyncio.run(with_run_counts(view, known.tls))
-        _print_look(asked, view, output, is_wide=is_wide, watches=every_s is not None)
+        _print_status(asked, view, output, is_wide=is_wide, watches=every_s is not None)
         if every_s is None or needs_all:
             if view is None:
-                raise nobody_answers(asked)
+                raise unreachable_failure(asked)
             if EXITS[view.state]:
                 raise click.exceptions.Exit(EXITS[view.state])
         elif view is None and output != JSON:
-            nobody_answers(asked).show()
+            unreachable_failure(asked).show()
         if every_s is None:
             return
         if view is not None and view.is_initialised:
-            known = target.of(view)
-        earlier |= {one.standing.incarnation: one for one in asked if isinstance(one, Reply)}
+            known = target.pinned_to(view)
+        earlier |= {one.report.incarnation: one for one in asked if isinstance(one, Reply)}
         time.sleep(every_s)
 
 
-def _print_look(
-    asked: Sequence[Asked], view: GroupView | None, output: str, *, is_wide: bool, watches: bool
+def _print_status(
+    asked: Sequence[PollResult],
+    view: GroupView | None,
+    output: str,
+    *,
+    is_wide: bool,
+    watches: bool,
 ) -> None:
     if output == JSON:
-        document = silence_document(asked) if view is None else document_of(view)
+        document = unreachable_document(asked) if view is None else document_of(view)
         if watches:
             print_json(document, one_line=True)
             sys.stdout.flush()
@@ -123,7 +128,7 @@ def members(target: GroupTarget, output: str) -> None:
 
     The replicas use the addresses in this table, not those in the application's configuration.
     """
-    view = founded(target.look())
+    view = require_initialised(target.poll())
     header = ("SLOT", "REPLICA", "ADDRESS", "INCARNATION")
     rows = [(str(one.slot), one.name, one.address, one.incarnation.hex()) for one in view.replicas]
     if output == JSON:
@@ -148,7 +153,7 @@ def history(target: GroupTarget, output: str) -> None:
 
     Each replica stores its last 64 views in its directory, so they survive a restart.
     """
-    view = founded(target.look())
+    view = require_initialised(target.poll())
     told = asyncio.run(_histories(target, view))
     names = {one.slot: one.name for one in view.replicas}
     changes = changes_of(told)
@@ -209,10 +214,10 @@ async def _histories(target: GroupTarget, view: GroupView) -> dict[int, tuple[Vi
 @group_options
 def check(target: GroupTarget, name: str, output: str) -> None:
     """Check whether the group keeps its quorum without a replica. Exits with 0 if so, else 1."""
-    view = founded(target.look())
+    view = require_initialised(target.poll())
     loss = loss_of(view, name)
     if loss is None:
-        raise no_replica(view, name)
+        raise unknown_replica_failure(view, name)
     if output == JSON:
         print_json(
             {"can_lose": loss.is_bearable, "replica": name, "leads": loss.leads, "text": loss.text}

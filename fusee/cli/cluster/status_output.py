@@ -21,7 +21,7 @@ from fusee.admin.status.group_view import (
     State,
 )
 from fusee.admin.status.replies import NoReply
-from fusee.cli.cluster.advice import on_finishing, on_founding, on_newcomers
+from fusee.cli.cluster.advice import init_advice, interrupted_init_advice, learner_advice
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
 from fusee.wire.admin_messages import ReplicaCondition
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.admin.status.group_view import Learner, PrimaryInfo, ReplicaView, RunCounts
-    from fusee.admin.status.replies import Asked
+    from fusee.admin.status.replies import PollResult
 
 JSON_FORMAT = 1
 """The version of the JSON document of `cluster status`. Keys are only ever added."""
@@ -96,7 +96,7 @@ def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
     primary, last = view.primary, view.last_primary
     if primary is not None:
         quorum = f"{view.quorum} of {len(view.replicas)}, {spare}"
-        pairs.append(("primary", _leader_text(primary, view.seen_at_us), "quorum", quorum))
+        pairs.append(("primary", _primary_text(primary, view.seen_at_us), "quorum", quorum))
     else:
         pairs.append(("primary", "none known", "last" if last else "", _past_text(last)))
     at_least = "" if primary is not None else "at least "
@@ -131,7 +131,7 @@ def _silence_text(view: GroupView) -> str:
     return f"{duration(silence_ms * 1000)} for a silent primary{why}"
 
 
-def _leader_text(primary: PrimaryInfo, now_us: int) -> str:
+def _primary_text(primary: PrimaryInfo, now_us: int) -> str:
     text = f"{primary.replica}, view {primary.view}"
     if not primary.since_us:
         return text
@@ -175,7 +175,7 @@ def _row(replica: ReplicaView) -> tuple[str, ...]:
             f"{known.version}?" if known.version else "?",
             "?" if known.age_ms is None else _age(known.age_ms),
         )  # fmt: skip
-    mark = "*" if replica.role is ReplicaRole.PRIMARY else " " if replica.does_its_part else "!"
+    mark = "*" if replica.role is ReplicaRole.PRIMARY else " " if replica.is_active else "!"
     status = " ".join((replica.status or "", *replica.flags))
     return (
         mark, replica.name, replica.address, str(replica.role), status, _now(replica.view),
@@ -234,9 +234,9 @@ def advice_on(view: GroupView) -> list[str]:
                 f" {replica.address}",
             ]
     if not view.is_initialised:
-        return [*lines, *on_founding(view)]
-    lines += [f"not a member, does not count: {stray.text}" for stray in view.strays]
-    lines += on_newcomers(view)
+        return [*lines, *init_advice(view)]
+    lines += [f"not a member, does not count: {foreign.text}" for foreign in view.foreign_replicas]
+    lines += learner_advice(view)
     codes = {reason.code for reason in view.reasons}
     if ReasonCode.RUNS_HELD in codes:
         lines.append(
@@ -247,7 +247,7 @@ def advice_on(view: GroupView) -> list[str]:
     if ReasonCode.TWO_PRIMARIES in codes:
         lines.append("Stop the application and report this: an invariant of Fusee is broken")
     elif any(RESERVED in one.flags for one in view.replicas):
-        lines.append(on_finishing(view))
+        lines.append(interrupted_init_advice(view))
     elif ReasonCode.NO_QUORUM in codes:
         who = " or ".join(gone) or "the lost directories"
         lines.append(
@@ -290,25 +290,27 @@ def document_of(view: GroupView) -> dict[str, Any]:
             "answering": view.answering,
             "spare": view.spare,
         },
-        "primary": _leader_document(view.primary),
-        "last_primary": _leader_document(view.last_primary),
+        "primary": _primary_document(view.primary),
+        "last_primary": _primary_document(view.last_primary),
         "commit_op": view.commit_op,
         "runs": None if view.runs is None else {"open": view.runs.open, "held": view.runs.held},
         "observed": {"at": time_of(view.seen_at_us), "through": slots.get(view.seen_through)},
         "replicas": [_replica_document(replica) for replica in view.replicas],
-        "strays": [{"address": stray.address, "text": stray.text} for stray in view.strays],
-        "newcomers": [_newcomer_document(one) for one in view.newcomers],
+        "strays": [
+            {"address": foreign.address, "text": foreign.text} for foreign in view.foreign_replicas
+        ],
+        "newcomers": [_learner_document(one) for one in view.joining_replicas],
     }
 
 
-def silence_document(asked: Sequence[Asked]) -> dict[str, Any]:
+def unreachable_document(asked: Sequence[PollResult]) -> dict[str, Any]:
     """Return the JSON document for a poll that no replica answered."""
     silent = [one for one in asked if isinstance(one, NoReply)]
     reasons = [{"code": one.trouble, "address": one.address, "text": one.text} for one in silent]
     return {"format": JSON_FORMAT, "state": State.UNAVAILABLE, "reasons": reasons}
 
 
-def _leader_document(leader: PrimaryInfo | None) -> dict[str, Any] | None:
+def _primary_document(leader: PrimaryInfo | None) -> dict[str, Any] | None:
     if leader is None:
         return None
     found = {"replica": leader.slot, "name": leader.replica, "view": leader.view}
@@ -337,7 +339,7 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
     return found | _present(replica, (*numbers, "version", *more, "backoff_ms", "readable_level"))
 
 
-def _newcomer_document(one: Learner) -> dict[str, Any]:
+def _learner_document(one: Learner) -> dict[str, Any]:
     found = {"index": one.slot, "name": one.name, "address": one.address, "status": one.status}
     return found | {"awaited": one.is_awaited} | _present(one, ("lag_ops",))
 

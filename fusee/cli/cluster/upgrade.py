@@ -11,7 +11,7 @@ from fusee.admin.plans.upgrade import target_level, upgrade_obstacles
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, founded, group_options
+from fusee.cli.group_target import GroupTarget, group_options, require_initialised
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.wire.admin_messages import RaiseLevel, RequestRefusal, RequestRefusalReason
@@ -19,7 +19,7 @@ from fusee.wire.admin_messages import RaiseLevel, RequestRefusal, RequestRefusal
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView
 
-AGAIN_S = 0.05
+POLL_S = 0.05
 _RETRIED = (
     RequestRefusalReason.NOT_LEADING,
     RequestRefusalReason.OTHER_EPOCH,
@@ -44,9 +44,9 @@ def upgrade(target: GroupTarget, output: str, finalize: bool, timeout_s: float) 
     rolled back. When all of them run the new release, --finalize lets the group use the new format.
     It is refused while a replica runs an older release or does not answer.
     """
-    view = founded(target.look())
+    view = require_initialised(target.poll())
     if finalize:
-        view = asyncio.run(_finalize(target.of(view), view, timeout_s))
+        view = asyncio.run(_finalize(target.pinned_to(view), view, timeout_s))
     _print_levels(view, output)
 
 
@@ -74,8 +74,8 @@ async def _finalize(target: GroupTarget, view: GroupView, timeout_s: float) -> G
             was_asked = True
         if loop.time() >= deadline:
             raise _timed_out(level, was_asked=was_asked)
-        await asyncio.sleep(AGAIN_S)
-        now = target.judged(await ask_group(target.seeds, target.tls))
+        await asyncio.sleep(POLL_S)
+        now = target.evaluate(await ask_group(target.seeds, target.tls))
 
 
 async def _ask_primary(

@@ -30,10 +30,10 @@ if TYPE_CHECKING:
 SLOW_FLUSH_US = 1_000
 REPLAY_S_MAX = 2.0
 """How long the startup banner waits for replay, which reveals the runs that are held."""
-_LOOK_AGAIN_S = 0.005
+_POLL_S = 0.005
 
 
-class Opened(msgspec.Struct, frozen=True):
+class StartupBanner(msgspec.Struct, frozen=True):
     """The contents of the startup banner, and of its JSON form."""
 
     version: str
@@ -92,21 +92,21 @@ def dev(
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
-        await _replayed(engine.life, asked)
-        _print_opened(_opened(engine.life, directory, workflows), output)
+        await _wait_for_replay(engine.life, asked)
+        _print_banner(_startup_banner(engine.life, directory, workflows), output)
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
         ctx.exit(ExitCode.INTERRUPTED)
 
 
-async def _replayed(life: Runtime, asked: asyncio.Event) -> None:
+async def _wait_for_replay(life: Runtime, asked: asyncio.Event) -> None:
     """Wait until the open runs have been replayed, for at most `REPLAY_S_MAX`."""
     until = time.monotonic() + REPLAY_S_MAX
     core = life.core
     while life.scheduler.has_stored_runs or any(map(_is_replaying, core.table.open_runs())):
         if time.monotonic() >= until or asked.is_set():
             break
-        await asyncio.sleep(_LOOK_AGAIN_S)
+        await asyncio.sleep(_POLL_S)
 
 
 def _is_replaying(run: RunState) -> bool:
@@ -115,11 +115,13 @@ def _is_replaying(run: RunState) -> bool:
     return run.program is None or run.program.machine.history is not None
 
 
-def _opened(life: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]) -> Opened:
+def _startup_banner(
+    life: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]
+) -> StartupBanner:
     runs = life.core.table.open_runs()
     device = life.assembly.device
     method = getattr(device, "method", None)
-    return Opened(
+    return StartupBanner(
         version=fusee.__version__,
         directory=str(directory),
         method=method.label if method is not None else "",
@@ -136,7 +138,7 @@ def p50_text(p50_us: float) -> str:
     return f"{p50_us:.1f} µs" if p50_us < 1_000 else f"{p50_us / 1_000:.1f} ms"
 
 
-def _print_opened(opened: Opened, output: str) -> None:
+def _print_banner(opened: StartupBanner, output: str) -> None:
     if output == JSON:
         print_json(opened)
     elif output != TABLE:

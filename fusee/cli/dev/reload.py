@@ -40,7 +40,7 @@ KILL_AFTER_S = 5.0
 """The time that the child gets, beyond the longest normal shutdown, before it is killed."""
 KILL_REQUESTS = 3
 """After this many stop requests, the child is killed at once."""
-_WORDS = ("stopping", "interrupting running steps; one more Ctrl-C kills the process")
+_STOP_MESSAGES = ("stopping", "interrupting running steps; one more Ctrl-C kills the process")
 _DEBOUNCE_MS = 300
 _NAMES_MAX = 3
 
@@ -52,7 +52,7 @@ def run_reloading(arguments: Sequence[str], target: str, drain_s: float) -> int:
     except ImportError as error:
         text = f"--reload needs another package ({error}): pip install 'fusee[reload]'"
         raise CommandFailed(ExitCode.USAGE, text) from error
-    places = places_of(target)
+    places = watched_directories(target)
 
     async def main() -> int:
         changes = watchfiles.awatch(
@@ -67,7 +67,7 @@ def run_reloading(arguments: Sequence[str], target: str, drain_s: float) -> int:
     return asyncio.run(main())
 
 
-def places_of(target: str) -> list[Path]:
+def watched_directories(target: str) -> list[Path]:
     """Return the directories to watch: the working directory and the module's directory."""
     here = Path.cwd()
     name = split_target(target)[0].partition(".")[0]
@@ -94,7 +94,7 @@ class _Reloader:
         self._child: _Child | None = None
         self._has_changed = False
         self._requests = 0
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._failure: BaseException | None = None
 
     async def run(self) -> int:
@@ -106,7 +106,7 @@ class _Reloader:
         watching = loop.create_task(self._watch())
         try:
             while True:
-                code = await self._live()
+                code = await self._run_child()
                 if self._failure is not None:
                     text = f"watching {self._places[0]} failed: {self._failure}"
                     raise CommandFailed(ExitCode.FAILED, text)
@@ -116,17 +116,17 @@ class _Reloader:
                     if code != ExitCode.USAGE:
                         return code
                     _say("waiting for a change")
-                    await self._news.wait()
+                    await self._wakeup.wait()
                     if self._requests:
                         return ExitCode.OK
         finally:
             watching.cancel()
             await asyncio.wait([watching])
 
-    async def _live(self) -> int:
+    async def _run_child(self) -> int:
         """Start a child, wait until it exits, and return its exit code."""
         self._has_changed = False
-        self._news.clear()
+        self._wakeup.clear()
         child = self._child = await _Child.start(self._arguments, self._kill_after_s)
         self._act()
         try:
@@ -148,8 +148,8 @@ class _Reloader:
     def _on_request(self) -> None:
         self._requests += 1
         if self._child is not None and self._requests < KILL_REQUESTS:
-            _say(_WORDS[self._requests - 1])
-        self._news.set()
+            _say(_STOP_MESSAGES[self._requests - 1])
+        self._wakeup.set()
         self._act()
 
     async def _watch(self) -> None:
@@ -157,7 +157,7 @@ class _Reloader:
             async for found in self._changes:
                 _say(f"{_named(path for _, path in found)} changed")
                 self._has_changed = True
-                self._news.set()
+                self._wakeup.set()
                 self._act()
         except Exception as error:
             self._failure = error

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, Counted, RefusalKind
+from fusee.admin.messages import AskCount, CountReply, RefusalKind
 from fusee.base.durations import seconds
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.options import SECONDS_MAX
 from fusee.cli.output import print_note, visible
-from fusee.cli.runs.list import RunListPrinter, is_there, parsed
+from fusee.cli.runs.list import RunListPrinter, parsed, run_exists
 from fusee.search.expressions import as_of, text_of
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ _REFUSALS = (ExitCode.REFUSED, ExitCode.NOT_FOUND)
 _CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
 
 
-class Bulk(NamedTuple):
+class BulkOptions(NamedTuple):
     """The options of a command that acts on all runs that match a query."""
 
     query: str
@@ -98,10 +98,10 @@ def bulk_options(which: str) -> Callable[[F], F]:
 
 def for_each(
     target: Target,
-    bulk: Bulk,
+    bulk: BulkOptions,
     what: str,
     act: Callable[[RunKey], object],
-    how_to_go_on: str = "",
+    resume_hint: str = "",
     *,
     follows_chains: bool = False,
 ) -> int:
@@ -113,18 +113,18 @@ def for_each(
     run. If the two are not in the same chain, the engine refuses.
     """
 
-    def nobody() -> Counted:
+    def without_owner() -> CountReply:
         text = f"no process has {target.directory} open: start your application"
         raise CommandFailed(ExitCode.UNAVAILABLE, text)
 
     in_any_order = msgspec.structs.replace(parsed(bulk.query), order=None)
-    total = target.ask(AskCount(text_of(in_any_order)), Counted, nobody).count.total
+    total = target.ask(AskCount(text_of(in_any_order)), CountReply, without_owner).count.total
     if not total:
         return 0
     if not bulk.is_agreed and not sys.stdin.isatty():
         raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
     # List the runs before the prompt: the user does not agree to runs that match only later.
-    runs, still_matches = _chosen(target, bulk.query, follows_chains)
+    runs, still_matches = _select_runs(target, bulk.query, follows_chains)
     if runs and not bulk.is_agreed:
         # This adds two conditions. If the query becomes too long, fail before the prompt.
         still_matches(runs[0])
@@ -132,10 +132,10 @@ def for_each(
             click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
     named = ((f"{run[0]}/{run[1]}", run) for run in runs)
     outdated = _CHAIN_ENDED if follows_chains else ()
-    return each(named, act, bulk.pause_s, how_to_go_on, still_matches, outdated)
+    return each(named, act, bulk.pause_s, resume_hint, still_matches, outdated)
 
 
-def _chosen(
+def _select_runs(
     target: Target, query: str, follows_chains: bool
 ) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
     """Return the matching runs, and a function that checks whether one of them still matches."""
@@ -151,7 +151,7 @@ def _chosen(
         keys |= {name: int(row.attributes[name].kind) for name in named}
     if follows_chains:
         runs = newest_of_each(runs)
-    return runs, lambda run: is_there(target, *run, search.where, keys, or_later=follows_chains)
+    return runs, lambda run: run_exists(target, *run, search.where, keys, or_later=follows_chains)
 
 
 def newest_of_each(runs: list[RunKey]) -> list[RunKey]:
@@ -164,7 +164,7 @@ def each(
     runs: Iterable[tuple[str, T]],
     act: Callable[[T], object],
     pause_s: float = 0.0,
-    how_to_go_on: str = "",
+    resume_hint: str = "",
     still_matches: Callable[[T], bool] = lambda _: True,
     outdated: Container[str] = (),
 ) -> int:
@@ -197,17 +197,17 @@ def each(
                     raise
             where = ""
     except KeyboardInterrupt:
-        print_note(f"interrupted after {done} runs{how_to_go_on}")
+        print_note(f"interrupted after {done} runs{resume_hint}")
         raise
     except Exception as error:
         failed = error if isinstance(error, CommandFailed) else failure_of(error)
         if failed is None:
             raise
-        text = f"after {done} runs{where}: {failed.message}{how_to_go_on}"
+        text = f"after {done} runs{where}: {failed.message}{resume_hint}"
         raise CommandFailed(ExitCode(failed.exit_code), text) from None
     finally:
         if skipped:
             print_note(f"skipped {skipped} runs that no longer match")
     if refused:
-        raise CommandFailed(ExitCode.FAILED, f"{done} runs done, {refused} refused{how_to_go_on}")
+        raise CommandFailed(ExitCode.FAILED, f"{done} runs done, {refused} refused{resume_hint}")
     return done

@@ -8,14 +8,7 @@ from typing import Any
 import click
 import msgspec
 
-from fusee.admin.messages import (
-    Answered,
-    AskQuery,
-    AskRun,
-    SendSignal,
-    Shown,
-    Signalled,
-)
+from fusee.admin.messages import AskQuery, AskRun, QueryReply, RunReply, SendSignal, SignalAck
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import (
     NAME,
@@ -26,11 +19,11 @@ from fusee.cli.options import (
     run_option,
 )
 from fusee.cli.output import JSON, TSV, print_json, print_json_cell, print_note, print_tsv
-from fusee.cli.runs.bulk import Bulk, bulk_options, for_each
+from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.delete import delete
 from fusee.cli.runs.list import combined, count, list_, print_files_notes
 from fusee.cli.runs.offline_target import show_files, signal_files
-from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.show import JOURNAL_HEADER, journal_cells, print_run, result_json
 from fusee.cli.runs.start import start
 from fusee.cli.runs.target import Target, target_options
@@ -68,22 +61,22 @@ def show(
 ) -> None:
     """Show a run (ID or ID/N): its status, its result, and the operations that it waits for."""
     full_inputs = with_journal and output in (JSON, TSV)
-    found = ask_of_run(
+    found = resolve_and_ask(
         target,
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
             AskRun(name, number, full_inputs, with_result=True),
-            Shown,
+            RunReply,
             lambda: show_files(target.directory, name, number, full_inputs=full_inputs),
         ),
     )
-    shown = found if isinstance(found, Shown) else found.answer
+    shown = found if isinstance(found, RunReply) else found.answer
     info, journal = shown.info, shown.journal
     result = None if shown.result is None else result_json(shown.result)
     if output == JSON:
         document: dict[str, Any] = {
-            "source": "owner" if isinstance(found, Shown) else "files",
+            "source": "owner" if isinstance(found, RunReply) else "files",
             "run": info,
         }
         if result is not None:
@@ -96,7 +89,7 @@ def show(
         print_tsv(("FIELD", "VALUE"), [(name, _field(value)) for name, value in fields.items()])
     else:
         print_run(info, journal if with_journal else None, result)
-    if not isinstance(found, Shown):
+    if not isinstance(found, RunReply):
         print_files_notes(target.directory, found.reports)
 
 
@@ -158,7 +151,7 @@ def signal(
 
     done = for_each(
         target,
-        Bulk(combined(query, "running", None), pause_s, is_agreed),
+        BulkOptions(combined(query, "running", None), pause_s, is_agreed),
         f"send them signal {name!r}",
         send,
         f"; to resume, repeat the command with --id {unique}, and no run gets the signal twice",
@@ -172,7 +165,7 @@ def signal(
         click.echo(f"signalled {done} runs (durable)")
 
 
-def _print_signalled(answer: Signalled, unique: str, output: str) -> None:
+def _print_signalled(answer: SignalAck, unique: str, output: str) -> None:
     if output == JSON:
         print_json({"signalled": True, "id": unique, "value_differs": answer.value_differs})
     elif output == TSV:
@@ -203,7 +196,7 @@ def query(
     JSON is the query's input; @FILE reads it from a file, and - from stdin.
     """
 
-    def nobody() -> Answered:
+    def without_owner() -> QueryReply:
         raise CommandFailed(
             ExitCode.UNAVAILABLE,
             f"no process has {target.directory} open, and a query is answered by the workflow's"
@@ -211,7 +204,7 @@ def query(
         )
 
     request = AskQuery(workflow_id, name, payload_of(value), ordinal)
-    answer = target.ask(request, Answered, nobody)
+    answer = target.ask(request, QueryReply, without_owner)
     payload = plain_payload(answer.payload) or b"null"
     if output == TSV:
         print_json_cell(payload)
@@ -219,7 +212,7 @@ def query(
         print_json(msgspec.Raw(payload))
 
 
-def _send(target: Target, request: SendSignal, *, warns: bool) -> Signalled:
+def _send(target: Target, request: SendSignal, *, warns: bool) -> SignalAck:
     """Send a signal. With `warns`, also warn if the run leaves it unread."""
     advice = (
         f"the signal may or may not be durable. Repeat it with --id {request.signal_id}: the run"
@@ -227,7 +220,7 @@ def _send(target: Target, request: SendSignal, *, warns: bool) -> Signalled:
     )
     offline: list[RunInfo] = []
     answer = target.change(
-        request, Signalled, lambda: signal_files(target.directory, request, offline.append), advice
+        request, SignalAck, lambda: signal_files(target.directory, request, offline.append), advice
     )
     if warns and (info := offline[0] if offline else describe_newest_run(target, request.id)):
         warn_if_unread(info, request.signal_id)

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.messages import DeleteRun, RunDeleted
+from fusee.admin.messages import DeleteReply, DeleteRun
 from fusee.cli.options import RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
-from fusee.cli.runs.bulk import Bulk, bulk_options, each, for_each
+from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import parsed
 from fusee.cli.runs.offline_target import delete_files
-from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
 from fusee.search.expressions import Compare, Field, Not, narrowed, text_of
 
@@ -52,12 +52,12 @@ def delete(
     if ordinal is not None and len(names) != 1:
         ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
     if query is not None:
-        _delete_all(target, Bulk(_of_ended(query), pause_s, is_agreed), output)
+        _delete_all(target, BulkOptions(_of_ended(query), pause_s, is_agreed), output)
         return
     gone: list[tuple[str, str, bool]] = []
 
     def act(text: str) -> None:
-        name, answer = ask_of_run(target, text, ordinal, functools.partial(_delete, target))
+        name, answer = resolve_and_ask(target, text, ordinal, functools.partial(_delete, target))
         gone.append((name, str(answer.deleted.ordinal), answer.deleted.was_there))
 
     try:
@@ -70,14 +70,14 @@ def delete(
             _print(gone, output)
 
 
-def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, RunDeleted]:
+def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, DeleteReply]:
     request = DeleteRun(name, ordinal)
     return name, target.change(
-        request, RunDeleted, lambda: delete_files(target.directory, request), _ADVICE
+        request, DeleteReply, lambda: delete_files(target.directory, request), _ADVICE
     )
 
 
-def _delete_all(target: Target, bulk: Bulk, output: str) -> None:
+def _delete_all(target: Target, bulk: BulkOptions, output: str) -> None:
     done = for_each(target, bulk, "delete them permanently", lambda run: _delete(target, *run))
     if output == JSON:
         print_json({"deleted": done})

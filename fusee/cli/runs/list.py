@@ -10,7 +10,7 @@ from typing import Any
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, AskRuns, Counted, Runs
+from fusee.admin.messages import AskCount, AskRuns, CountReply, RunListReply
 from fusee.base.errors import BadQuery
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -28,7 +28,7 @@ from fusee.cli.output import (
     print_tsv,
 )
 from fusee.cli.output import timestamp as shown_time
-from fusee.cli.runs.offline_target import Files
+from fusee.cli.runs.offline_target import OfflineSearch
 from fusee.cli.runs.target import Target, target_options
 from fusee.engine.describe import RunListRow, RunStatus
 from fusee.engine.list_types import ListRequest
@@ -66,7 +66,7 @@ class RunListPrinter:
         self._keys = keys or {}
         self._target = target
         self._query = query
-        self._files = Files(target.directory)
+        self._files = OfflineSearch(target.directory)
         self.is_live = True
         self.cursor: str | None = None
 
@@ -82,8 +82,8 @@ class RunListPrinter:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
             wanted = ListRequest(self._query, size, self.cursor, self._keys)
             otherwise = functools.partial(self._files.find, wanted)
-            found = self._target.ask(AskRuns(wanted), Runs, otherwise)
-            self.is_live = isinstance(found, Runs)
+            found = self._target.ask(AskRuns(wanted), RunListReply, otherwise)
+            self.is_live = isinstance(found, RunListReply)
             self.cursor = found.cursor
             yield from found.rows
             if limit is not None:
@@ -92,7 +92,7 @@ class RunListPrinter:
                 return
 
 
-def is_there(
+def run_exists(
     target: Target,
     workflow_id: str,
     ordinal: int | None = None,
@@ -111,7 +111,7 @@ def is_there(
     return any(RunListPrinter(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
 
 
-def kept_behind(target: Target, workflow_id: str, ordinal: int) -> int | None:
+def next_retained_run(target: Target, workflow_id: str, ordinal: int) -> int | None:
     """Return the number of the ID's first retained run after `ordinal`, or None."""
     tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
     query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
@@ -165,9 +165,9 @@ def list_(
 def count(query: str, target: Target, output: str) -> None:
     """Count runs. `--query "GROUP BY status"` prints one count per status."""
     group = parsed(query).group
-    files = Files(target.directory)
-    found = target.ask(AskCount(query), Counted, lambda: files.count(query))
-    counted = found.count if isinstance(found, Counted) else found
+    files = OfflineSearch(target.directory)
+    found = target.ask(AskCount(query), CountReply, lambda: files.count(query))
+    counted = found.count if isinstance(found, CountReply) else found
     name = group.name if group else "runs"
     groups = sorted(counted.groups.items(), key=lambda item: (-item[1], item[0] or ""))
     if output == JSON:
@@ -181,7 +181,7 @@ def count(query: str, target: Target, output: str) -> None:
             print_tsv((name.upper(), "RUNS"), cells)
         else:
             print_table((name.upper(), "RUNS"), cells, numbers=("RUNS",))
-    if not isinstance(found, Counted):
+    if not isinstance(found, CountReply):
         print_files_notes(target.directory, files.reports)
 
 

@@ -12,14 +12,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
 
-from fusee.admin.messages import (
-    DeleteRun,
-    Grown,
-    RunDeleted,
-    SendSignal,
-    Shown,
-    Signalled,
-)
+from fusee.admin.messages import DeleteReply, DeleteRun, RunReply, SendSignal, SignalAck, TreeReply
 from fusee.api.requests import Caller, Delete, Show, Signal
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -50,7 +43,7 @@ class FromFiles(msgspec.Struct, Generic[A], frozen=True):
     reports: tuple[str, ...]
 
 
-class Files:
+class OfflineSearch:
     """Lists and counts the runs of a closed directory.
 
     Only a running engine knows which runs are held.
@@ -81,41 +74,41 @@ class Files:
 
 def show_files(
     directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
-) -> FromFiles[Shown]:
+) -> FromFiles[RunReply]:
     """Describe a run of a closed directory. Raises `RunNotFound`."""
 
-    def show(table: RunTable, run: RunState | Finished) -> Shown:
+    def show(table: RunTable, run: RunState | Finished) -> RunReply:
         info = describe(run)
         is_completed = info.status == RunStatus.COMPLETED
         closed = build_history(records_of(run)).closed if is_completed else None
         result = None if closed is None else closed.payload
-        return Shown(info, journal(run, full_inputs=full_inputs), result)
+        return RunReply(info, journal(run, full_inputs=full_inputs), result)
 
-    return _look(directory, workflow_id, ordinal, show)
+    return _read_run(directory, workflow_id, ordinal, show)
 
 
-def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[Grown]:
+def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[TreeReply]:
     """Return the tree of runs linked to a run of a closed directory. Raises `RunNotFound`."""
-    return _look(directory, workflow_id, ordinal, _grown)
+    return _read_run(directory, workflow_id, ordinal, _build_tree)
 
 
-def _look(
+def _read_run(
     directory: Path,
     workflow_id: str,
     ordinal: int | None,
-    look: Callable[[RunTable, RunState | Finished], A],
+    read: Callable[[RunTable, RunState | Finished], A],
 ) -> FromFiles[A]:
     def ask(found: OfflineRuns) -> FromFiles[A]:
         table = found.table
         run = table.find(workflow_id, ordinal)
         if run is None:
             raise not_found(table, workflow_id, ordinal)
-        return FromFiles(look(table, run), found.reports)
+        return FromFiles(read(table, run), found.reports)
 
     return OfflineDirectory(directory).ask(ask)
 
 
-def _grown(table: RunTable, root: RunState | Finished) -> Grown:
+def _build_tree(table: RunTable, root: RunState | Finished) -> TreeReply:
     growing = grow(describe(root))
     try:
         wanted = next(growing)
@@ -123,12 +116,12 @@ def _grown(table: RunTable, root: RunState | Finished) -> Grown:
             run = table.find(*wanted)
             wanted = growing.send(None if run is None else describe(run))
     except StopIteration as grown:
-        return Grown(grown.value)
+        return TreeReply(grown.value)
 
 
 def signal_files(
     directory: Path, request: SendSignal, on_described: Callable[[RunInfo], object]
-) -> Signalled:
+) -> SignalAck:
     """Open the directory without any code, append a signal, describe its run, close it."""
 
     async def send(client: Caller) -> bool:
@@ -139,16 +132,16 @@ def signal_files(
             on_described((await client.call(Show(request.id, None)))[0])
         return value_differs
 
-    return Signalled(_opened(directory, send))
+    return SignalAck(_with_temporary_engine(directory, send))
 
 
-def delete_files(directory: Path, request: DeleteRun) -> RunDeleted:
+def delete_files(directory: Path, request: DeleteRun) -> DeleteReply:
     """Open the directory without any code, delete a run, close it."""
     delete = Delete(request.id, request.ordinal)
-    return RunDeleted(_opened(directory, lambda client: client.call(delete)))
+    return DeleteReply(_with_temporary_engine(directory, lambda client: client.call(delete)))
 
 
-def _opened(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
+def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
     if read_superblock(directory).is_of_group:
         raise CommandFailed(
             ExitCode.REFUSED,

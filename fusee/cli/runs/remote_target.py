@@ -9,7 +9,7 @@ from fusee.admin.messages import RefusalKind, Refused, decode_answer, encode_mes
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
-from fusee.cli.group_target import failure_of_call, nobody_answers
+from fusee.cli.group_target import failure_of_call, unreachable_failure
 from fusee.wire.admin_messages import (
     GetStatus,
     RequestRefusal,
@@ -46,9 +46,9 @@ async def _ask_in_turn(
     for address in addresses:  # The list grows as replicas report the other members.
         is_sent = False
         try:
-            standing = await ask(address, GetStatus(), group.tls, min(PROBE_S, timeout_s))
-            if isinstance(standing, StatusReply):
-                addresses += [m.address for m in standing.members if m.address not in addresses]
+            report = await ask(address, GetStatus(), group.tls, min(PROBE_S, timeout_s))
+            if isinstance(report, StatusReply):
+                addresses += [m.address for m in report.members if m.address not in addresses]
             is_sent = True
             reply = await ask(address, RunsRequest(encode_message(request)), group.tls, timeout_s)
         except NoAnswer as error:
@@ -65,7 +65,7 @@ async def _ask_in_turn(
             raise failure_of_refusal(answer, changes=changes)
         declined.append(f"{address}: {answer.text}")
     if not declined:
-        raise nobody_answers(unreachable)
+        raise unreachable_failure(unreachable)
     lines = "".join(f"\n  {line}" for line in declined)
     raise CommandFailed(ExitCode.UNAVAILABLE, f"no replica accepts requests about runs now{lines}")
 

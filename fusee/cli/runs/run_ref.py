@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.runs.list import is_there
+from fusee.cli.runs.list import run_exists
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -22,7 +22,7 @@ T = TypeVar("T")
 _RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)
 
 
-def ask_of_run(
+def resolve_and_ask(
     target: Target, text: str, ordinal: int | None, ask: Callable[[str, int | None], T]
 ) -> T:
     """Resolve `text` to an ID and a run number, and return the result of `ask` for them."""
@@ -30,13 +30,13 @@ def ask_of_run(
     if ordinal is not None or match is None:
         return ask(text, ordinal)
     workflow_id, number = match[1], int(match[2])
-    if not is_there(target, workflow_id, number):
+    if not run_exists(target, workflow_id, number):
         try:
             return ask(text, None)
         except (CommandFailed, RunNotFound) as error:
             if isinstance(error, CommandFailed) and error.exit_code != ExitCode.NOT_FOUND:
                 raise
-    elif is_there(target, text):
+    elif run_exists(target, text):
         raise CommandFailed(
             ExitCode.USAGE,
             f"ambiguous: {text!r} is an ID, and also run {number} of the ID {workflow_id!r}; give"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NoReturn, get_args
 
 import click
 
-from fusee.admin.messages import CallAnswered, SendCall
+from fusee.admin.messages import CallResult, SendCall
 from fusee.api.requests import Start
 from fusee.base.checksum import hash128
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -88,7 +88,7 @@ def start(
     )
     advice = f"repeat the command with --request-id {unique}, and at most one run starts"
     try:
-        answered = target.change(SendCall(request), CallAnswered, no_owner, advice)
+        answered = target.change(SendCall(request), CallResult, no_owner, advice)
     except CommandFailed as failure:
         raise CommandFailed(ExitCode(failure.exit_code), _with_flags(failure.message)) from failure
     began = answered.answer

@@ -31,7 +31,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 SETTLE_S = 5.0
 """How long a command waits for a directory that is being opened or closed."""
-_LOOK_AGAIN_S = 0.05
+_RETRY_S = 0.05
 
 
 class Target(msgspec.Struct, frozen=True):
@@ -65,14 +65,14 @@ class Target(msgspec.Struct, frozen=True):
             except NoOwner:
                 holder = find_holder(self.directory)
                 if holder is not None and time.monotonic() >= deadline:
-                    raise _silent(self.directory, holder) from None
+                    raise _not_listening_failure(self.directory, holder) from None
                 if holder is None:
                     try:
                         return self._without_owner(otherwise)
                     except (DirectoryChanged, DirectoryLocked):
                         if time.monotonic() >= deadline:
                             raise
-            time.sleep(_LOOK_AGAIN_S)
+            time.sleep(_RETRY_S)
 
     def change(
         self, request: Request, expected: type[A], otherwise: Callable[[], A], advice: str
@@ -130,7 +130,7 @@ def _checked(answer: Answer, expected: type[A]) -> A:
     return answer
 
 
-def _silent(directory: Path, holder: LockHolder) -> CommandFailed:
+def _not_listening_failure(directory: Path, holder: LockHolder) -> CommandFailed:
     since = f" since {holder.started}" if holder.started else ""
     return CommandFailed(
         ExitCode.UNAVAILABLE,

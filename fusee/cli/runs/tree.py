@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.messages import AskTree, Grown
+from fusee.admin.messages import AskTree, TreeReply
 from fusee.cli.options import (
     output_option,
     run_argument,
@@ -15,7 +15,7 @@ from fusee.cli.options import (
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.offline_target import tree_files
-from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.watch import state_of
 
@@ -34,18 +34,18 @@ HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 @output_option
 def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
     """Show a run (ID or ID/N), the runs that it continues, and the runs that it has signalled."""
-    found = ask_of_run(
+    found = resolve_and_ask(
         target,
         workflow_id,
         ordinal,
         lambda name, number: target.ask(
-            AskTree(name, number), Grown, lambda: tree_files(target.directory, name, number)
+            AskTree(name, number), TreeReply, lambda: tree_files(target.directory, name, number)
         ),
     )
-    grown = (found if isinstance(found, Grown) else found.answer).tree
+    grown = (found if isinstance(found, TreeReply) else found.answer).tree
     branches = grown.branches
     if output == JSON:
-        source = "owner" if isinstance(found, Grown) else "files"
+        source = "owner" if isinstance(found, TreeReply) else "files"
         print_json({"source": source, "branches": branches, "is_cut": grown.is_cut})
     elif output == TSV:
         print_tsv(HEADER, [(str(b.depth), b.link, b.id, *_cells(b)) for b in branches])
@@ -55,7 +55,7 @@ def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> 
             name = f"{branch.id}/{number}" if number else branch.id
             words = [branch.link, name, *cells]
             click.echo(lines + visible("  ".join(word for word in words if word)))
-    if not isinstance(found, Grown):
+    if not isinstance(found, TreeReply):
         print_files_notes(target.directory, found.reports)
     if grown.is_cut:
         print_note(

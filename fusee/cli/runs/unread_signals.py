@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.messages import CallAnswered, SendCall
+from fusee.admin.messages import CallResult, SendCall
 from fusee.api.requests import Show
 from fusee.cli.exit_codes import CommandFailed, failure_of
 from fusee.cli.output import print_warning
@@ -22,7 +22,7 @@ def describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
     """Ask the engine about a run. Return None if it cannot say: the signal is durable anyway."""
     show = Show(workflow_id, None)
     try:
-        answered = target.ask(SendCall(show), CallAnswered, lambda: None)
+        answered = target.ask(SendCall(show), CallResult, lambda: None)
         return None if answered is None else show.result_of(answered.answer)[0]
     except Exception as error:
         if not isinstance(error, CommandFailed) and failure_of(error) is None:

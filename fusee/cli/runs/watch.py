@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from fusee.admin.messages import AskRun, Shown
+from fusee.admin.messages import AskRun, RunReply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import (
     Seconds,
@@ -17,8 +17,8 @@ from fusee.cli.options import (
     run_option,
 )
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
-from fusee.cli.runs.list import kept_behind
-from fusee.cli.runs.run_ref import ask_of_run
+from fusee.cli.runs.list import next_retained_run
+from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
 from fusee.engine.describe import PendingOperation, RunInfo, RunStatus
 
@@ -50,8 +50,8 @@ def watch(
     completed, and with 1 if it ended in any other way.
     """
 
-    look = partial(_look, target)
-    info = ask_of_run(target, workflow_id, ordinal, look)
+    describe = partial(_describe_or_successor, target)
+    info = resolve_and_ask(target, workflow_id, ordinal, describe)
     said = None
     while True:
         line = state_of(info)
@@ -64,24 +64,24 @@ def watch(
             else:
                 click.echo(visible("  ".join(line)).rstrip())
         if info.continued_as is not None:
-            info = look(info.id, info.continued_as)
+            info = describe(info.id, info.continued_as)
             continue
         if info.closed_at is not None:
             if info.status != RunStatus.COMPLETED:
                 raise click.exceptions.Exit(ExitCode.FAILED)
             return
         time.sleep(period_s)
-        info = look(info.id, info.ordinal)  # Do not follow an unrelated, later run of the ID.
+        info = describe(info.id, info.ordinal)  # Do not follow an unrelated, later run of the ID.
 
 
-def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
+def _describe_or_successor(target: Target, name: str, ordinal: int | None) -> RunInfo:
     """Describe a run or, if it was deleted, the first retained run that continues it (CN-4)."""
     try:
         return _ask(target, name, ordinal)
     except CommandFailed as gone:
         if ordinal is None or gone.exit_code != ExitCode.NOT_FOUND:
             raise
-        behind = _first_behind(target, name, ordinal)
+        behind = _describe_next_retained(target, name, ordinal)
         # The run numbers of a chain are consecutive. An older release reports only the previous
         # run.
         first = None if behind is None else behind.first_of_chain or behind.continues
@@ -91,9 +91,9 @@ def _look(target: Target, name: str, ordinal: int | None) -> RunInfo:
         return behind
 
 
-def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
+def _describe_next_retained(target: Target, name: str, ordinal: int) -> RunInfo | None:
     """Describe the next retained run. Retention may delete a run just after it was listed."""
-    while (kept := kept_behind(target, name, ordinal)) is not None:
+    while (kept := next_retained_run(target, name, ordinal)) is not None:
         try:
             return _ask(target, name, kept)
         except CommandFailed as gone:
@@ -105,7 +105,7 @@ def _first_behind(target: Target, name: str, ordinal: int) -> RunInfo | None:
 
 def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
     request = AskRun(name, ordinal, full_inputs=False)
-    return target.ask(request, Shown, lambda: _nobody(target.directory)).info
+    return target.ask(request, RunReply, lambda: _fail_without_owner(target.directory)).info
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:
@@ -121,7 +121,7 @@ def _pending_text(op: PendingOperation) -> str:
     return f"{op.kind} '{op.name}' (position {op.position}{attempt})"
 
 
-def _nobody(directory: Path) -> Shown:
+def _fail_without_owner(directory: Path) -> RunReply:
     raise CommandFailed(
         ExitCode.UNAVAILABLE,
         f"no process has {directory} open, so no run makes progress: start your application, or"

@@ -115,7 +115,7 @@ class StoreFeeder:
             on_applied=self._on_applied,
             at_mark=link.on_mark,
             pause=no_pause if stored.is_in_memory else surroundings.give_way,
-            scrub=no_pause if stored.is_in_memory else _scrubber(stored, surroundings, wake).look,
+            scrub=no_pause if stored.is_in_memory else _scrubber(stored, surroundings, wake).step,
         )
         self.finding = SearchService(
             core, store, stored, self._feed_all, self._run_aside, wake, runtime.registry.code

@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 LOGGER = logger("fusee")
-ROOM_LOOK_S = 1.0
+SPACE_CHECK_S = 1.0
 CHUNKS_MAX = (WIRE_FRAME_BYTES_MAX - KIB) // 18
 """The hashes of a checkpoint's chunks must fit in one frame, at 18 bytes each."""
 _SIZE = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
 
 
-def _nobody(*_: object) -> None:
+def _ignore(*_: object) -> None:
     """The default callback, which does nothing."""
 
 
@@ -59,15 +59,15 @@ class CheckpointTransfer:
     the remaining space.
     """
 
-    def __init__(self, stores: Stores, room_look_s: float = ROOM_LOOK_S) -> None:
+    def __init__(self, stores: Stores, room_look_s: float = SPACE_CHECK_S) -> None:
         """While the disk is full, its free space is checked every `room_look_s` seconds."""
-        self.want_mark: Callable[[], object] = _nobody
+        self.want_mark: Callable[[], object] = _ignore
         """Called when `is_wanted` becomes true."""
-        self.on_installed: Callable[[int], object] = _nobody
+        self.on_installed: Callable[[int], object] = _ignore
         """Called with the checkpoint's op when a new store becomes active."""
-        self.on_distrusted: Callable[[], object] = _nobody
+        self.on_distrusted: Callable[[], object] = _ignore
         """Called when a quorum disagrees with the active store's content."""
-        self.on_damaged: Callable[[int], object] = _nobody
+        self.on_damaged: Callable[[int], object] = _ignore
         """Called with the `store_op` of a store in which damage was found (RS-13)."""
         self._stores = stores
         self._room_look_s = room_look_s
@@ -83,10 +83,10 @@ class CheckpointTransfer:
         self._is_cutting = False
         """A snapshot is being cut into chunks. Several marks may pass meanwhile."""
         self._snapshots: deque[_Snapshot] = deque()
-        self._given = Checkpoint()
+        self._offered = Checkpoint()
         self._hashes: tuple[bytes, ...] = ()
         """The chunk hashes of the checkpoint that is on offer."""
-        self._taking: tuple[bytes, ...] = ()
+        self._incoming: tuple[bytes, ...] = ()
         self._closed = Event()
         stores.given.keep(())
 
@@ -97,7 +97,7 @@ class CheckpointTransfer:
             was_asked, self._was_asked = self._was_asked or self._is_cutting, False
             is_wanted, self.is_wanted = self.is_wanted, False
             if not (is_wanted or was_asked):
-                self._given, self._hashes = Checkpoint(), ()
+                self._offered, self._hashes = Checkpoint(), ()
                 self._stores.given.keep(())
         if is_wanted:
             self.stand_at(checkpoint, store_op)
@@ -141,18 +141,18 @@ class CheckpointTransfer:
     def export_chunks(self, checkpoint: Checkpoint) -> tuple[bytes, ...] | None:
         """Return a checkpoint's chunk hashes, or None if it has passed or is not ready yet."""
         self._was_asked = True
-        if checkpoint != self._given:
+        if checkpoint != self._offered:
             self._export()
         with self._lock:
             # A replica without a store asks for op 0, which equals the empty default here.
-            if checkpoint == self._given and self._hashes:
+            if checkpoint == self._offered and self._hashes:
                 return self._hashes
-        self._want_after(checkpoint)
+        self._request_later(checkpoint)
         return None
 
-    def _want_after(self, checkpoint: Checkpoint) -> None:
+    def _request_later(self, checkpoint: Checkpoint) -> None:
         """Request a later checkpoint to offer instead of this one, unless one already exists."""
-        if not (self.is_wanted or self._snapshots) and self._given.op <= checkpoint.op:
+        if not (self.is_wanted or self._snapshots) and self._offered.op <= checkpoint.op:
             self.is_wanted = True
             self.want_mark()
 
@@ -174,7 +174,7 @@ class CheckpointTransfer:
                 return
             newest.connection.close()
             if hashes:
-                self._given, self._hashes = newest.checkpoint, hashes
+                self._offered, self._hashes = newest.checkpoint, hashes
             self._stores.given.keep(self._hashes)
 
     def _cut(self, connection: sqlite3.Connection, store_op: int) -> tuple[bytes, ...] | None:
@@ -211,7 +211,7 @@ class CheckpointTransfer:
             self._export()
             data = self._stores.given.get(known)
         if data is None:
-            self._want_after(checkpoint)  # Its donor has stopped, or this disk lost it.
+            self._request_later(checkpoint)  # Its donor has stopped, or this disk lost it.
         return data
 
     # ------------------------------------------------------------ receiving
@@ -220,7 +220,7 @@ class CheckpointTransfer:
         """Prepare to receive `chunks`, and return those that are already here."""
         taken = self._stores.taken
         taken.keep(chunks)
-        self._taking = chunks
+        self._incoming = chunks
         return frozenset(known for known in chunks if taken.get(known) is not None)
 
     def stage(self, known: bytes, data: bytes) -> None:
@@ -235,7 +235,7 @@ class CheckpointTransfer:
             with closing(self._built(self._stores.place(checkpoint.op))) as database:
                 # Verify by reading back: the new store must export the same chunks.
                 written = self._unless_closed(read_chunks(database.connection))
-                if tuple(map(hash128, written)) == self._taking:
+                if tuple(map(hash128, written)) == self._incoming:
                     return content_id(database.state)
             raise RunStoreDamaged("the store built from its chunks exports different chunks")
         except RunStoreDamaged as error:
@@ -245,7 +245,7 @@ class CheckpointTransfer:
 
     def _built(self, place: DatabaseLocation) -> Database:
         builder = Builder(place)
-        for known in self._unless_closed(self._taking):
+        for known in self._unless_closed(self._incoming):
             self._await_room()
             builder.add(self._stores.taken.get(known) or b"")
         return builder.finish()

@@ -30,7 +30,7 @@ from fusee.search.parser import parse
 from fusee.search.resolve import resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
-from fusee.store.rows import check_row, one_moment
+from fusee.store.rows import check_row, read_transaction
 from fusee.store.search.sql import (
     CODE,
     HELD_RUNS,
@@ -142,7 +142,7 @@ class SearchExecutor:
         declared = wanted.keys
         if cursor is not None:
             now_us, declared = cursor.now_us, {**cursor.keys, **declared}
-        with self._one_moment():
+        with self._read_transaction():
             keys = _Keys(self._connection, declared)
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
@@ -169,7 +169,7 @@ class SearchExecutor:
                 search.order.field.at,
                 "a count cannot use ORDER BY; remove it, or use GROUP BY",
             )
-        with self._one_moment():
+        with self._read_transaction():
             keys = _Keys(self._connection, wanted.keys)
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
@@ -204,9 +204,9 @@ class SearchExecutor:
     # ------------------------------------------------------------ internals
 
     @contextmanager
-    def _one_moment(self) -> Generator[None]:
+    def _read_transaction(self) -> Generator[None]:
         try:
-            with one_moment(self._connection):
+            with read_transaction(self._connection):
                 yield
         except (sqlite3.Error, RunStoreDamaged) as error:
             if is_damage(error):

@@ -12,26 +12,26 @@ S = 1000 * MS
 
 def test_a_lag_is_as_old_as_the_oldest_commit_that_is_missing():
     trail = ApplyLagTracker()
-    assert trail.look(90, 90, 0) == 0
-    assert trail.look(90, 95, 1 * S) == 0
-    assert trail.look(90, 99, 2 * S) == 1000
-    assert trail.look(95, 120, 4 * S) == 2000
-    assert trail.look(120, 120, 5 * S) == 0
+    assert trail.sample(90, 90, 0) == 0
+    assert trail.sample(90, 95, 1 * S) == 0
+    assert trail.sample(90, 99, 2 * S) == 1000
+    assert trail.sample(95, 120, 4 * S) == 2000
+    assert trail.sample(120, 120, 5 * S) == 0
 
 
 def test_the_first_work_after_an_hour_is_no_lag_of_an_hour():
     trail = ApplyLagTracker()
-    trail.look(90, 90, 0)
+    trail.sample(90, 90, 0)
 
-    assert trail.look(90, 91, 3600 * S) == 0
+    assert trail.sample(90, 91, 3600 * S) == 0
 
 
 def test_who_comes_back_has_no_lag_before_it_has_caught_up_once():
     trail = ApplyLagTracker()
-    assert trail.look(10, None, 0) is None
-    assert trail.look(10, 500, 1 * S) is None
-    assert trail.look(499, 900, 2 * S) is None
-    assert trail.look(500, 910, 3 * S) == 1000  # What was committed at 1 s is there.
+    assert trail.sample(10, None, 0) is None
+    assert trail.sample(10, 500, 1 * S) is None
+    assert trail.sample(499, 900, 2 * S) is None
+    assert trail.sample(500, 910, 3 * S) == 1000  # What was committed at 1 s is there.
 
 
 steps = st.lists(
@@ -52,7 +52,7 @@ def test_a_lag_is_never_too_long_and_short_by_one_pause_at_most(steps):
         if not looks:
             continue
         pause_ms, looked_ms = max(pause_ms, now_ms - looked_ms), now_ms
-        lag_ms = trail.look(taken_op, len(committed_at), now_ms * MS)
+        lag_ms = trail.sample(taken_op, len(committed_at), now_ms * MS)
         missing = committed_at[taken_op:]
         true_ms = now_ms - missing[0] if missing else 0
         has_caught_up = has_caught_up or not missing

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.plans.recover import CannotRecover, look_ahead
+from fusee.admin.plans.recover import CannotRecover, plan_recovery
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.io.wal.read_only import read_remains
 from fusee.log.superblock import Checkpoint, Role
@@ -48,7 +48,7 @@ def running(slot: int, *, view: int = 2, op: int = 9, **changes) -> Reply:
 
 
 def test_what_is_kept_and_what_is_not_is_said_before():
-    found = look_ahead({"here": left(1)}, [silent(0), silent(2, PollFailure.NO_ANSWER)])
+    found = plan_recovery({"here": left(1)}, [silent(0), silent(2, PollFailure.NO_ANSWER)])
     assert (found.best, found.last_op, found.last_us) == ("here", 9, 9_000)
     assert (found.commit_op, found.commit_us) == (8, 8_000)
     assert found.missing == ("m0: m0:7001: connection_refused", "m2: m2:7001: no_answer")
@@ -61,91 +61,91 @@ def test_what_only_a_checkpoint_holds_is_kept_and_has_its_time():
     log.log.cover(9)
     checkpoint = Checkpoint(9, BATCHES[8].hash, ts_us=9_000)
     log.superblock = replace(log.superblock, checkpoint=checkpoint)
-    found = look_ahead({"here": log}, [])
+    found = plan_recovery({"here": log}, [])
     assert (found.last_op, found.last_us, found.damaged_op) == (9, 9_000, None)
 
 
 @pytest.mark.parametrize("asked", [[running(2)], [running(2, is_leading=True), silent(0)]])
 def test_a_group_that_can_have_its_quorum_is_not_given_up(asked):
     with pytest.raises(CannotRecover, match="m1 and m2 are 2 of 3, which is enough"):
-        look_ahead({"here": left(1)}, asked)
+        plan_recovery({"here": left(1)}, asked)
 
 
 def test_two_directories_of_three_are_a_quorum_too():
     with pytest.raises(CannotRecover, match="is not lost: m0 and m1"):
-        look_ahead({"one": left(1), "other": left(0)}, [])
+        plan_recovery({"one": left(1), "other": left(0)}, [])
 
 
 def test_a_barred_directory_makes_no_quorum():
     barred = left(0, count=4)
     barred.superblock = replace(barred.superblock, role=Role.BARRED)
-    assert look_ahead({"sound": left(1), "barred": barred}, [silent(2)]).best == "sound"
+    assert plan_recovery({"sound": left(1), "barred": barred}, [silent(2)]).best == "sound"
 
 
 def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
     rotten = {"one": left(1, rots=5), "other": left(0, rots=5)}
-    found = look_ahead(rotten, [silent(2)])
+    found = plan_recovery(rotten, [silent(2)])
     assert (found.last_op, found.commit_op, found.damaged_op) == (4, 4, 5)
     with pytest.raises(CannotRecover, match="is not lost"):
-        look_ahead({"one": left(1, rots=5), "other": left(0)}, [silent(2)])
+        plan_recovery({"one": left(1, rots=5), "other": left(0)}, [silent(2)])
     with pytest.raises(CannotRecover, match="is not lost"):
-        look_ahead(rotten, [running(2)])
+        plan_recovery(rotten, [running(2)])
 
 
 def test_two_copies_of_one_directory_are_one():
     copies = {"old": left(1, count=4), "new": left(1)}
-    assert look_ahead(copies, []).best == "new"
+    assert plan_recovery(copies, []).best == "new"
 
 
 def test_a_log_that_has_only_heard_of_an_epoch_is_not_of_it():
     copies = {"told": told(left(1, count=8), 12), "longer": left(1)}
-    assert look_ahead(copies, []).best == "longer"
+    assert plan_recovery(copies, []).best == "longer"
     copies = {"told": told(left(1, view=3, count=8), 12), "longer": left(1)}
-    assert look_ahead(copies, []).best == "told", "its view counts in the epoch that it is of"
+    assert plan_recovery(copies, []).best == "told", "its view counts in the epoch that it is of"
 
 
 def test_a_log_is_of_an_epoch_if_it_has_the_very_batch_that_began_it():
-    assert look_ahead({"old": left(1, view=3), "told": told(left(1))}, []).best == "told"
+    assert plan_recovery({"old": left(1, view=3), "told": told(left(1))}, []).best == "told"
     astray = told(left(1))
     astray.superblock = replace(astray.superblock, epoch_start=id_of(chain(NOTHING, 9, mark=1)[8]))
-    assert look_ahead({"astray": astray, "old": left(1, view=3)}, []).best == "old"
+    assert plan_recovery({"astray": astray, "old": left(1, view=3)}, []).best == "old"
 
 
 def test_no_log_goes_on_that_ends_before_what_another_knows_to_be_decided():
-    assert look_ahead({"short": left(1, view=3, count=4), "long": left(1)}, []).best == "long"
+    assert plan_recovery({"short": left(1, view=3, count=4), "long": left(1)}, []).best == "long"
 
 
 def test_the_newest_table_says_who_is_a_member_whichever_log_goes_on():
     lagging = told(left(0, count=4), 12)
     members = (MEMBERS[0], replace(MEMBERS[1], incarnation=b"n" * 16), MEMBERS[2])
     lagging.superblock = replace(lagging.superblock, members=members)
-    found = look_ahead({"lagging": lagging, "replaced": left(1)}, [])
+    found = plan_recovery({"lagging": lagging, "replaced": left(1)}, [])
     assert (found.best, found.epoch, found.members) == ("replaced", 2, members)
 
 
 def test_who_cannot_help_does_not_count_unless_its_log_is_newer():
     barred = running(2, status=ReplicaCondition.BARRED)
-    assert look_ahead({"here": left(1)}, [barred]).missing == (
+    assert plan_recovery({"here": left(1)}, [barred]).missing == (
         "m2: it is still running in the old group: stop it",
     )
     newer = running(2, view=3, op=4, status=ReplicaCondition.STOPPED)
     with pytest.raises(
         CannotRecover, match=r"r2 is running, and its log is newer \(view 3, op 4\)"
     ):
-        look_ahead({"here": left(1)}, [newer])
+        plan_recovery({"here": left(1)}, [newer])
 
 
 @pytest.mark.parametrize("trouble", [PollFailure.NOT_AUTHORISED, PollFailure.HUNG_UP])
 def test_a_member_that_may_be_there_must_be_asked(trouble):
     with pytest.raises(CannotRecover, match="may be running, but its status cannot be read"):
-        look_ahead({"here": left(1)}, [silent(2, trouble)])
+        plan_recovery({"here": left(1)}, [silent(2, trouble)])
 
 
 def test_who_is_of_no_group_or_another_has_no_say():
     alone, strange = read_remains(filled(3).device), left(0, count=1)
     with pytest.raises(CannotRecover, match="a standalone engine"):
-        look_ahead({"here": alone}, [])
+        plan_recovery({"here": alone}, [])
     strange.superblock = replace(strange.superblock, group_id=b"x" * 16)
     with pytest.raises(CannotRecover, match="there belongs to a different group than here"):
-        look_ahead({"here": left(1), "there": strange}, [])
-    assert look_ahead({"here": left(1)}, [heard(standing(2, view=9))]).best == "here"
+        plan_recovery({"here": left(1), "there": strange}, [])
+    assert plan_recovery({"here": left(1)}, [heard(standing(2, view=9))]).best == "here"

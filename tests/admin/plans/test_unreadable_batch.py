@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.admin.plans.unreadable_batch import CannotDecide, OpenBatch, find_open, question_of
+from fusee.admin.plans.unreadable_batch import (
+    CannotDecide,
+    UnreadableBatch,
+    find_unreadable_batch,
+    question_of,
+)
 from fusee.admin.status.evaluate import judge
 from fusee.wire.admin_messages import BlockingBatch, GiveUp, MemberBatchState, ReplicaCondition
 from tests.support.replica_statuses import GROUP, blank, dead, heard, standing
@@ -23,12 +28,12 @@ def changing(slot: int, *said: int, view: int = 14, op: int = 9, **changes):
 def look(*asked):
     view = judge(asked)
     assert view is not None
-    return view, find_open(view, asked)
+    return view, find_unreadable_batch(view, asked)
 
 
 def test_what_is_open_is_told_by_whoever_was_to_lead_last():
     view, found = look(changing(0, 0, 1), changing(1, 1, op=8, view=13), dead(2))
-    assert found == OpenBatch(9, HASH, 11, (("r0", "damaged"), ("r1", "damaged")), ("r2",))
+    assert found == UnreadableBatch(9, HASH, 11, (("r0", "damaged"), ("r1", "damaged")), ("r2",))
     assert question_of(view, found) == GiveUp(GROUP, 9, HASH)
     assert view.reasons[0].code == "undecided"
 

@@ -6,13 +6,13 @@ import socket
 
 import pytest
 
-from fusee.admin.messages import AskInfo, Signalled, encode_message
+from fusee.admin.messages import AskInfo, SignalAck, encode_message
 from fusee.admin.socket.client import OwnerClient, OwnerLost
 from fusee.wire.frame import encode_parts
 
 
 def test_an_answer_that_ends_at_any_byte_is_a_broken_connection():
-    answer = b"".join(encode_parts(encode_message(Signalled()), part_bytes_max=4))
+    answer = b"".join(encode_parts(encode_message(SignalAck()), part_bytes_max=4))
     for size in range(len(answer)):
         ours, theirs = socket.socketpair()
         with theirs, OwnerClient(ours, 300) as owner:

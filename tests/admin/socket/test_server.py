@@ -16,20 +16,20 @@ import pytest
 
 from fusee import Engine
 from fusee.admin.messages import (
-    Answered,
     AskCount,
     AskInfo,
     AskQuery,
     AskRun,
     AskRuns,
-    Counted,
+    CountReply,
     OwnerInfo,
+    QueryReply,
     RefusalKind,
     Refused,
-    Runs,
+    RunListReply,
+    RunReply,
     SendSignal,
-    Shown,
-    Signalled,
+    SignalAck,
     encode_message,
 )
 from fusee.admin.socket.address import owner_address
@@ -80,21 +80,21 @@ def test_the_owner_answers_every_request(tmp_path):
         assert info.workflows == ["checkout@1", "failing@1", "slow@1"]
 
         runs = ask(tmp_path, AskRuns(ListRequest("status = 'running'", 5)))
-        assert isinstance(runs, Runs)
+        assert isinstance(runs, RunListReply)
         assert [row.id for row in runs.rows] == ["order/1"]
-        assert ask(tmp_path, AskCount("status = 'failed'")) == Counted(RunCount(0))
+        assert ask(tmp_path, AskCount("status = 'failed'")) == CountReply(RunCount(0))
         refused = ask(tmp_path, AskCount("Nothing = 1"))
         assert isinstance(refused, Refused)
         assert refused.kind == RefusalKind.BAD_QUERY
 
         shown = ask(tmp_path, AskRun("order/1"))
-        assert isinstance(shown, Shown)
+        assert isinstance(shown, RunReply)
         assert [entry.kind for entry in shown.journal] == ["step", "step", "wait for signal"]
 
-        assert ask(tmp_path, AskQuery("order/1", "cart", b"")) == Answered(b'{"tea":1}')
+        assert ask(tmp_path, AskQuery("order/1", "cart", b"")) == QueryReply(b'{"tea":1}')
 
         signal = SendSignal("order/1", "review", b"true", "webhook-88")
-        assert ask(tmp_path, signal) == Signalled()
+        assert ask(tmp_path, signal) == SignalAck()
         run = owner.engine.get(shop.checkout, "order/1")
         assert owner.call(lambda: run.result(timeout=300)) == "ch_3.90 True"
 
@@ -103,8 +103,8 @@ def test_a_signal_known_with_another_value_says_so(tmp_path):
     with live(tmp_path) as owner:
         owner.start(shop.checkout, "order-1", "tea")
         owner.until_waiting("order-1", 3)
-        assert ask(tmp_path, SendSignal("order-1", "later", b"1", "x")) == Signalled(False)
-        assert ask(tmp_path, SendSignal("order-1", "later", b"2", "x")) == Signalled(True)
+        assert ask(tmp_path, SendSignal("order-1", "later", b"1", "x")) == SignalAck(False)
+        assert ask(tmp_path, SendSignal("order-1", "later", b"2", "x")) == SignalAck(True)
 
 
 def test_only_its_user_may_connect_and_closing_removes_it(tmp_path):
@@ -232,7 +232,7 @@ def test_thirty_clients_at_once_are_all_answered(tmp_path):
         with ThreadPoolExecutor(30) as pool:
             answers = list(pool.map(client, range(30)))
 
-        assert answers == [[Signalled()] * 5] * 30
+        assert answers == [[SignalAck()] * 5] * 30
         info = owner.call(lambda: owner.engine.get("checkout", "order-1").describe())
         assert info.unread_signals == {"note": 150}
 
@@ -268,7 +268,7 @@ def test_an_answer_larger_than_a_frame_arrives_whole(tmp_path):
         return payload
 
     with strange(tmp_path, answer):
-        assert ask(tmp_path, AskQuery("a", "q", b"")) == Answered(payload)
+        assert ask(tmp_path, AskQuery("a", "q", b"")) == QueryReply(payload)
 
 
 def test_an_error_of_ours_is_an_answer_and_is_logged(tmp_path, caplog):
@@ -364,7 +364,7 @@ def test_it_serves_on_uvloop_too(tmp_path):
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         answers = runner.run(life())
 
-    assert all(isinstance(answer, Shown) for answer in answers)
+    assert all(isinstance(answer, RunReply) for answer in answers)
 
 
 def test_a_closing_engine_says_so(tmp_path):

@@ -25,7 +25,7 @@ def codes(view):
 
 def test_a_whole_group_is_healthy():
     view = look(*(heard(standing(slot)) for slot in range(3)))
-    assert (view.state, view.reasons, view.strays) == (State.HEALTHY, (), ())
+    assert (view.state, view.reasons, view.foreign_replicas) == (State.HEALTHY, (), ())
     assert (view.quorum, view.answering, view.spare) == (2, 3, 1)
     assert view.primary is not None
     assert (view.primary.replica, view.primary.view) == ("r0", 12)
@@ -119,7 +119,7 @@ def test_blank_replicas_are_a_group_to_be_founded():
     assert not view.is_initialised
     assert codes(view) == [(ReasonCode.NOT_INITIALISED, None)]
     assert [replica.status for replica in view.replicas] == ["blank", "blank"]
-    assert [stray.address for stray in view.strays] == [table()[2].address]
+    assert [foreign.address for foreign in view.foreign_replicas] == [table()[2].address]
 
 
 def test_a_member_whose_directory_is_gone_is_blank_and_no_member():
@@ -137,14 +137,17 @@ def test_an_address_that_is_no_member_s_does_not_change_the_verdict():
     sound = [heard(standing(slot)) for slot in range(3)]
     view = look(stale, heard(other, "10.0.9.8:7001"), *sound)
     assert view.state is State.HEALTHY
-    assert [stray.address for stray in view.strays] == ["10.0.9.9:7001", "10.0.9.8:7001"]
+    assert [foreign.address for foreign in view.foreign_replicas] == [
+        "10.0.9.9:7001",
+        "10.0.9.8:7001",
+    ]
 
 
 def test_a_member_that_was_asked_under_two_addresses_counts_once():
     view = look(dead(1), dead(2), heard(standing(0)), heard(standing(0), "localhost:7001"))
     assert view.answering == 1
     assert view.state is State.UNAVAILABLE
-    assert view.strays == ()
+    assert view.foreign_replicas == ()
 
 
 def test_nobody_who_answers_is_no_view_at_all():
@@ -201,7 +204,7 @@ def test_laws_of_every_verdict(asked):
     if view is None:
         assert not any(isinstance(one, Reply) for one in asked)
         return
-    said = {one.standing.name: one.standing for one in asked if isinstance(one, Reply)}
+    said = {one.report.name: one.report for one in asked if isinstance(one, Reply)}
     primaries = [replica for replica in view.replicas if replica.role is ReplicaRole.PRIMARY]
     assert len(primaries) == (view.primary is not None)
     assert (view.state is State.UNAVAILABLE) == (view.primary is None)

@@ -8,7 +8,7 @@ import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
-from fusee.admin.status.poll import NoAnswer, _told, ask
+from fusee.admin.status.poll import NoAnswer, _classify_error, ask
 from fusee.admin.status.replies import PollFailure
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
@@ -70,7 +70,7 @@ async def test_who_speaks_tls_to_who_does_not_is_told_so(tmp_path):
 def test_a_certificate_that_has_ended_is_not_taken_for_a_foreign_one():
     error = ssl.SSLCertVerificationError()
     error.verify_code, error.verify_message = 10, "certificate has expired"
-    trouble, text = _told(error, "10.0.4.11:7001", None)
+    trouble, text = _classify_error(error, "10.0.4.11:7001", None)
     assert trouble is PollFailure.NOT_AUTHORISED
     assert (
         text == "10.0.4.11:7001 presents a certificate that is out of date: certificate has expired"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.cli.cluster.learners import AGAIN_S
+from fusee.cli.cluster.learners import POLL_S
 from fusee.wire.admin_messages import Replace, Replaced, ReplicaCondition, RequestRefusal
 from tests.support.fake_replicas import staged
 from tests.support.replica_statuses import GROUP, blank
@@ -75,7 +75,7 @@ def test_a_primary_that_takes_no_call_is_asked_again_only_after_a_pause(fusee):
     with staged() as group:
         put(group, 0, address="127.0.0.1:1")  # As a seed it is still seen to lead.
         learning(group, 2)
-        result = run(fusee, group, "r2", group.addresses[2], "--timeout", pauses * AGAIN_S)
+        result = run(fusee, group, "r2", group.addresses[2], "--timeout", pauses * POLL_S)
     assert result.exit_code == 6
     looks = sum(slot == 0 for slot, _ in group.asked)
     assert looks <= pauses + 2

@@ -208,7 +208,7 @@ def stopped(error):
             raise error
 
     runs = ((f"r{number}", number) for number in range(5))
-    return each(runs, act, how_to_go_on="; repeat it")
+    return each(runs, act, resume_hint="; repeat it")
 
 
 def test_a_command_to_many_that_is_cut_off_says_how_far_it_came_and_how_to_go_on(capsys):

@@ -154,7 +154,7 @@ async def test_a_founding_that_power_cut_off_is_finished_by_the_same_command(vic
     with pytest.raises(PowerLost):
         await blanks.found()
     blanks.restart()
-    begun = {one.standing.group_id for one in await blanks.look()} - {b""}
+    begun = {one.report.group_id for one in await blanks.look()} - {b""}
     members = await blanks.found(fresh_id=b"another identity")
     assert {blanks.superblock(seed).members for seed in SEEDS} == {members}
     (group_id,) = {blanks.superblock(seed).group_id for seed in SEEDS}
@@ -193,7 +193,7 @@ async def test_a_command_that_ended_anywhere_is_finished_or_undone(calls):
     else:
         for one in plan_abort(SEEDS, await blanks.look()):
             assert await blanks.ask(one.address, Release(FRESH)) == Released()
-        assert [one.standing.group_id for one in await blanks.look()] == [b""] * 3
+        assert [one.report.group_id for one in await blanks.look()] == [b""] * 3
     blanks.restart()
     await blanks.found(fresh_id=b"another identity")
     expected = FRESH if any(formatted) else b"another identity"
@@ -353,7 +353,7 @@ async def test_an_abort_leaves_the_log_of_a_lone_engine_alone():
     for place in plan.in_order[:2]:
         await blanks.ask(place.asked_at, Reserve(plan.group_id, place.slot))
     released = plan_abort(SEEDS, await blanks.look())
-    assert [one.standing.name for one in released] == ["r1"]
+    assert [one.report.name for one in released] == ["r1"]
     assert blanks.devices[0].content == before
 
 
