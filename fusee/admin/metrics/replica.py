@@ -15,8 +15,8 @@ from typing import Literal
 import msgspec
 
 from fusee.admin.health.checks import Certificate, Check, Stage, Vitals, holds
-from fusee.admin.status.follower_lag import is_behind, is_cut_off
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, SET_BACK, flags_of
+from fusee.admin.status.members import is_behind, is_cut_off
 from fusee.base.version import __version__
 from fusee.vr.quorum import quorum_size
 from fusee.vr.status import NodeStatus, PeerStatus

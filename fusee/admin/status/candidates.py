@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.connectivity import largest_connected_set
 from fusee.admin.status.group_view import ReplicaRole
+from fusee.admin.status.members import largest_connected_set
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
 if TYPE_CHECKING:

@@ -13,9 +13,6 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.connectivity import spare_of, with_connectivity
-from fusee.admin.status.degradation import reason_of
-from fusee.admin.status.follower_lag import as_backup
 from fusee.admin.status.group_view import (
     HAS_LOG,
     SET_BACK,
@@ -30,7 +27,15 @@ from fusee.admin.status.group_view import (
     State,
     flags_of,
 )
-from fusee.admin.status.learners import as_blank, is_joining, learners_of
+from fusee.admin.status.members import (
+    as_backup,
+    as_blank,
+    is_joining,
+    learners_of,
+    reason_of,
+    spare_of,
+    with_connectivity,
+)
 from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size

@@ -12,6 +12,7 @@ import click
 
 from fusee.admin.plans.upgrade import target_level
 from fusee.admin.status.group_view import (
+    HAS_LOG,
     RESERVED,
     SET_BACK,
     GroupView,
@@ -21,7 +22,6 @@ from fusee.admin.status.group_view import (
     State,
 )
 from fusee.admin.status.replies import NoReply
-from fusee.cli.cluster.advice import init_advice, interrupted_init_advice, learner_advice
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
 from fusee.wire.admin_messages import ReplicaCondition
@@ -42,6 +42,7 @@ COLUMNS = (
 WIDE = ("LAG_OPS", "LAG_BYTES", "SILENCE_MS", "QUORUM_MS")
 NUMBERS = ("VIEW", "DURABLE", "COMMIT", "LAG", "RTT", "SEEN", *WIDE)
 
+_INTERRUPTED_INIT = "An init was interrupted; repeat it to finish"
 EXITS = {
     State.HEALTHY: ExitCode.OK,
     State.DEGRADED: ExitCode.DEGRADED,
@@ -234,9 +235,9 @@ def advice_on(view: GroupView) -> list[str]:
                 f" {replica.address}",
             ]
     if not view.is_initialised:
-        return [*lines, *init_advice(view)]
+        return [*lines, *_init_advice(view)]
     lines += [f"not a member, does not count: {foreign.text}" for foreign in view.foreign_replicas]
-    lines += learner_advice(view)
+    lines += _learner_advice(view)
     codes = {reason.code for reason in view.reasons}
     if ReasonCode.RUNS_HELD in codes:
         lines.append(
@@ -247,7 +248,7 @@ def advice_on(view: GroupView) -> list[str]:
     if ReasonCode.TWO_PRIMARIES in codes:
         lines.append("Stop the application and report this: an invariant of Fusee is broken")
     elif any(RESERVED in one.flags for one in view.replicas):
-        lines.append(interrupted_init_advice(view))
+        lines.append(_interrupted_init_advice(view))
     elif ReasonCode.NO_QUORUM in codes:
         who = " or ".join(gone) or "the lost directories"
         lines.append(
@@ -265,6 +266,54 @@ def advice_on(view: GroupView) -> list[str]:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"Losing one more replica stops commits{remedy}")
     return lines
+
+
+def _init_advice(view: GroupView) -> list[str]:
+    """Return advice on how to turn blank replicas into a group."""
+    lines = [f"also needed: {foreign.text}" for foreign in view.foreign_replicas]
+    begun = _INTERRUPTED_INIT if view.group_id else ""
+    seeds = ",".join(view.planned) or "ADDRESS for each replica"
+    old = next((one.name for one in view.replicas if HAS_LOG in one.flags), None)
+    command = f"fusee cluster init --seed {seeds}{f' --from {old}' if old else ''}"
+    return [*lines, f"{begun or 'To create the group, once all replicas answer'}: {command}"]
+
+
+def _interrupted_init_advice(view: GroupView) -> str:
+    """Return advice for replicas that an interrupted init has only reserved."""
+    return (
+        f"{_INTERRUPTED_INIT}: fusee cluster init --seed"
+        f" {','.join(one.address for one in view.replicas)}"
+    )
+
+
+def _learner_advice(view: GroupView) -> list[str]:
+    """Return each learner's progress, and the command that resumes adding it."""
+    lines = [_learner_line(one) for one in view.joining_replicas]
+    idle = [one for one in view.joining_replicas if not one.is_awaited]
+    joining = [one.address for one in idle if one.slot >= len(view.replicas)]
+    if joining:
+        more = "" if len(joining) > 1 else ",ADDRESS"
+        lines.append(f"To resume: fusee cluster grow --with {','.join(joining)}{more}")
+    elif view.replicas and not view.joining_replicas and len(view.replicas) == 1:
+        lines.append(
+            "The group has one replica, so losing its disk loses data. Start two more on empty"
+            " directories, then: fusee cluster grow --with ADDRESS,ADDRESS"
+        )
+    lines += [
+        f"To resume: fusee cluster replace {one.name} --with {one.address}"
+        for one in idle
+        if one.slot < len(view.replicas)
+    ]
+    return lines
+
+
+def _learner_line(one: Learner) -> str:
+    who = f"{one.name} at {one.address} is joining"
+    if not one.is_awaited:
+        return f"{who}, but no grow or replace command is waiting for it"
+    if one.lag_ops is None:
+        return f"{who}, but the primary has not heard from it yet"
+    return f"{who}: {one.lag_ops:,} batches behind"
 
 
 # ---------------------------------------------------------------- JSON

@@ -263,7 +263,7 @@ def test_blank_replicas_are_told_how_to_become_a_group(fusee):
         group.change([1], has_log=True, group_id=alone)  # It had an id before anybody founds.
         group.kill(0)
         result = ask(fusee, group, "status")
-        assert "\nTo make them a group" in result.stdout
+        assert "\nTo create the group" in result.stdout
         assert f"wanted too: connection refused at {named[0]}\n" in result.stdout
         assert result.stdout.endswith(f"init --seed {seeds} --from r1\n")
 
